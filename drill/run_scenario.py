@@ -254,7 +254,8 @@ def _evidence(
 ) -> Evidence:
     stored_data.wait_for_standbys(cluster)
     counts = stored_data.access_counts(NODES[0], 8081, plan.codes(*REDIRECTS))
-    breakdowns = stored_data.read_breakdowns(PROXIES[0], 8081, requests.followed_codes)
+    breakdowns = stored_data.stored_breakdowns(cluster.redis_master(), requests.followed_codes)
+    breakdowns |= stored_data.read_breakdowns(PROXIES[0], 8081, plan.codes(Stream.PROBE, Stream.HOT))
     links, keys = stored_data.links_of(cluster, plan)
     published = _published(cluster) if is_audited else {}
     expected_codes = sum(1 for count in counts.values() if count)

@@ -2,11 +2,14 @@
 
 import contextlib
 import json
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from itertools import count
 from typing import Any, cast
+from urllib.parse import urlencode
 
+import msgspec
 import redis
 
 from bench.harness.http_client import request_all
@@ -15,7 +18,10 @@ from drill.load_generator import API_KEY, LoadPlan
 from drill.request_log import CACHED, Stream
 from drill.servers import PASSWORD, Redis, wait_for
 from drill.visitors import BOTS, CLICKS, DIMENSIONS
+from urlshortener.analytics import day_record, dimensions
+from urlshortener.analytics.access_record import day_number
 
+_CODES_IN_A_REQUEST = 100
 _BLOCK = 65536  # event numbers in one bitmap of analytics/redis/functions
 
 
@@ -120,7 +126,11 @@ def _events_of(client: "redis.Redis", epoch: str) -> Iterator[int]:
 
 def access_counts(address: str, port: int, codes: Sequence[str]) -> dict[str, int]:
     """The counts of these codes, from the analytics API."""
-    return {code: answer["access_count"] for code, answer in _analytics(address, port, codes)}
+    parts = [codes[first : first + _CODES_IN_A_REQUEST] for first in range(0, len(codes), _CODES_IN_A_REQUEST)]
+    pages = _get_analytics(address, port, [f"?{urlencode({'code': part}, doseq=True)}" for part in parts])
+    counts = {item["code"]: item["access_count"] for page in pages for item in page["items"]}
+    assert counts.keys() == set(codes), f"the analytics API does not find {len(set(codes) - counts.keys())} links"
+    return counts
 
 
 def read_breakdowns(address: str, port: int, codes: Sequence[str]) -> dict[str, dict[str, int]]:
@@ -137,13 +147,34 @@ def read_breakdowns(address: str, port: int, codes: Sequence[str]) -> dict[str, 
     return breakdowns
 
 
-def _analytics(address: str, port: int, codes: Sequence[str], what: str = "") -> Iterator[tuple[str, Any]]:
+def stored_breakdowns(member: Redis, codes: Sequence[str]) -> dict[str, dict[str, int]]:
+    """Return the same as `read_breakdowns`, directly from Redis. The API would need six requests for each code."""
+    today = day_number(datetime.now(UTC).date())
+    with redis.Redis(member.address, 6379, password=PASSWORD, socket_timeout=10) as client:
+        days = [client.hmget(f"us:d:{day}", codes) for day in (today - 1, today)] if codes else []
+    return {
+        code: _named(day_record.sum_records(msgspec.msgpack.decode(each) for each in records if each))
+        for code, *records in zip(codes, *days, strict=True)
+    }
+
+
+def _named(record: Counter[str]) -> dict[str, int]:
+    """Replace the keys of a day record with names, such as `country DE`."""
+    values = {f"{dimensions.DIMENSIONS[int(key[0])]} {key[1:]}": record[key] for key in record if key < day_record.LINK}
+    return {CLICKS: record[day_record.CLICKS], BOTS: record[day_record.BOTS], **values}
+
+
+def _analytics(address: str, port: int, codes: Sequence[str], what: str) -> Iterator[tuple[str, Any]]:
     """Return each code with the response of the analytics API. `what` is appended to the URL."""
+    return zip(codes, _get_analytics(address, port, [f"/{code}{what}" for code in codes]), strict=True)
+
+
+def _get_analytics(address: str, port: int, paths: Sequence[str]) -> Iterator[Any]:
     headers = f"Host: drill\r\nX-Api-Key: {API_KEY}"
-    requests = [f"GET /api/v1/analytics/{code}{what} HTTP/1.1\r\n{headers}\r\n\r\n".encode() for code in codes]
-    for code, response in zip(codes, request_all((address, port), requests), strict=True):
-        assert response.status == 200, f"{code}{what}: {response.status} {response.body.decode()}"
-        yield code, json.loads(response.body)
+    requests = [f"GET /api/v1/analytics{path} HTTP/1.1\r\n{headers}\r\n\r\n".encode() for path in paths]
+    for path, response in zip(paths, request_all((address, port), requests, connections=4), strict=True):
+        assert response.status == 200, f"{path}: {response.status} {response.body.decode()}"
+        yield json.loads(response.body)
 
 
 def undelivered_events(cluster: Cluster) -> Mapping[str, float]:
