@@ -141,6 +141,14 @@ class AnalyticsService:
                 return stats or LinkStats(code, 0, 0, 0, None)
         raise _not_found()
 
+    async def get_existing(self, codes: Sequence[str]) -> list[LinkStats]:
+        """Return the totals of these links in the same order. Codes without a link are left out."""
+        found = await self.get_many(codes)
+        others = [code for code in codes if code not in found]
+        links = await asyncio.gather(*map(self._resolve, others))
+        found |= {code: LinkStats(code, 0, 0, 0, None) for code, link in zip(others, links, strict=True) if link}
+        return [found[code] for code in codes if code in found]
+
     async def get_many(self, codes: Iterable[str]) -> dict[str, LinkStats]:
         """Return the totals of the links that have been followed, by code."""
         return {stats.code: stats for stats in await self._repository.get_many(list(codes))}

@@ -14,10 +14,9 @@ from starlette.responses import Response
 
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.explanation import CountExplainer
-from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.service import AnalyticsService, Period, PeriodStats
 from urlshortener.analytics.time_series import parse_zone
-from urlshortener.errors import InvalidParameter, NotFound
+from urlshortener.errors import InvalidParameter
 from urlshortener.web.api import openapi
 from urlshortener.web.api.analytics_schemas import (
     Breakdown,
@@ -194,11 +193,7 @@ async def _compare(
 
 async def _find_links(analytics: AnalyticsService, codes: Sequence[str], period: Period | None) -> list[LinkAnalytics]:
     """Return the counts of these links, without those that do not exist."""
-    found = await asyncio.gather(*map(analytics.get, codes), return_exceptions=True)
-    for error in found:
-        if isinstance(error, BaseException) and not isinstance(error, NotFound):
-            raise error
-    links = [link for link in found if isinstance(link, LinkStats)]
+    links = await analytics.get_existing(codes)
     if period is None:
         return [LinkAnalytics.of(link) for link in links]
     stats = await _compare(analytics, [link.code for link in links], period)
