@@ -14,7 +14,7 @@ from tests.analytics.accesses import READER
 from urlshortener.analytics import consumer as analytics_consumer
 from urlshortener.analytics.access_record import Access
 from urlshortener.analytics.consumer import AccessConsumer
-from urlshortener.analytics.repository import AnalyticsRepository, RecordResult
+from urlshortener.analytics.repository import AnalyticsRepository, BatchLimits, RecordResult
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.events.event import AccessEvent, EventId, InvalidEvent, Progress, decode, encode
@@ -84,6 +84,7 @@ class FakeSource:
 class FakeRepository:
     """Counts events in memory. Tests can make it fail in several ways."""
 
+    batch_limits = BatchLimits(events=2048, concurrent_batches=4)
     grace_seconds: float = 3.0
     generation: int = 1
     is_unavailable: bool = False  # all calls fail

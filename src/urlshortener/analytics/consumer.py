@@ -27,8 +27,6 @@ from urlshortener.telemetry import (
     observe_many,
 )
 
-_MAX_BATCH_EVENTS = 2048  # large enough to be worth a round trip, small enough to be quick
-_MAX_CONCURRENT_BATCHES = 4  # so that a batch that waits for a slow replica does not delay the next
 _MAX_COUNTED_CODES = 100_000  # about 10 MB; the totals of links that do not fit are saved later
 _CHECK_SECONDS = 0.25
 _FIRST_RETRY_SECONDS = 0.1
@@ -123,11 +121,12 @@ class AccessConsumer:
     # ---- recording
 
     async def _process_all(self, deliveries: AsyncIterator[Delivery]) -> None:
-        free_slots = asyncio.Semaphore(_MAX_CONCURRENT_BATCHES)
+        limits = self._repository.batch_limits
+        free_slots = asyncio.Semaphore(limits.concurrent_batches)
         async with _buffered(deliveries) as buffer, asyncio.TaskGroup() as group:
             while True:
                 await free_slots.acquire()
-                processing = group.create_task(self._process(await buffer.next_batch()))
+                processing = group.create_task(self._process(await buffer.next_batch(limits.events)))
                 processing.add_done_callback(lambda _: free_slots.release())
 
     async def _process(self, deliveries: Sequence[Delivery]) -> None:
@@ -197,7 +196,7 @@ class AccessConsumer:
         if deliveries:
             LOG.info("counted_again", extra={"deliveries": len(deliveries)})
         while deliveries:
-            batch, deliveries = _split_batch(deliveries)
+            batch, deliveries = _split_batch(deliveries, self._repository.batch_limits.events)
             self._unacknowledged.append(await self._record(batch))
 
 
@@ -213,12 +212,12 @@ class _DeliveryBuffer:
             self._deliveries.append(delivery)
             self._has_deliveries.set()
 
-    async def next_batch(self) -> list[Delivery]:
-        """Wait for deliveries, and return the oldest ones as a batch of about _MAX_BATCH_EVENTS events or fewer."""
+    async def next_batch(self, max_events: int) -> list[Delivery]:
+        """Wait for deliveries, and return the oldest ones as a batch of about `max_events` events or fewer."""
         while not self._deliveries:
             self._has_deliveries.clear()
             await self._has_deliveries.wait()
-        batch, self._deliveries = _split_batch(self._deliveries)
+        batch, self._deliveries = _split_batch(self._deliveries, max_events)
         return batch
 
 
@@ -231,10 +230,10 @@ async def _buffered(deliveries: AsyncIterator[Delivery]) -> AsyncIterator[_Deliv
         collecting.cancel()
 
 
-def _split_batch(deliveries: list[Delivery]) -> tuple[list[Delivery], list[Delivery]]:
-    """Return the next batch and the remaining deliveries. A batch ends when it reaches _MAX_BATCH_EVENTS."""
+def _split_batch(deliveries: list[Delivery], max_events: int) -> tuple[list[Delivery], list[Delivery]]:
+    """Return the next batch and the remaining deliveries. A batch ends when it reaches `max_events`."""
     events, size = 0, 0
-    while size < len(deliveries) and events < _MAX_BATCH_EVENTS:
+    while size < len(deliveries) and events < max_events:
         events += len(deliveries[size].events)
         size += 1
     return deliveries[:size], deliveries[size:]

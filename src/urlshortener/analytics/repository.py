@@ -15,6 +15,14 @@ MISSING_AFTER = timedelta(seconds=60)
 
 
 @dataclass(frozen=True, slots=True)
+class BatchLimits:
+    """The limits within which a store counts events fastest. Batches reach them only if events are waiting."""
+
+    events: int  # in one batch
+    concurrent_batches: int
+
+
+@dataclass(frozen=True, slots=True)
 class RecordResult:
     """How many events of a batch were counted, and how many were skipped as duplicates or retries.
 
@@ -74,6 +82,11 @@ class AnalyticsRepository(Protocol):
     Each `code` is the text of a link key: `cat` on the default domain, or `cat@s.example` on another domain.
     Every call ends within a few seconds and raises StoreUnavailable if the store cannot be reached.
     """
+
+    @property
+    def batch_limits(self) -> BatchLimits:
+        """How many events to pass to `record`, and how many calls to make at the same time."""
+        ...
 
     @property
     def grace_seconds(self) -> float:

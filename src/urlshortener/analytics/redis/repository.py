@@ -29,7 +29,15 @@ from urlshortener.analytics.redis.connection import (
     parse_info,
 )
 from urlshortener.analytics.redis.load_counts import load_commands
-from urlshortener.analytics.repository import MISSING_AFTER, Gap, LinkCounts, LinkStats, RecordResult, StatsPage
+from urlshortener.analytics.repository import (
+    MISSING_AFTER,
+    BatchLimits,
+    Gap,
+    LinkCounts,
+    LinkStats,
+    RecordResult,
+    StatsPage,
+)
 from urlshortener.clock import utc_now
 from urlshortener.errors import InvalidRequest
 from urlshortener.events.event import Progress
@@ -66,6 +74,9 @@ class RedisAnalytics:
     `RecordResult.replicated` is True if all online replicas have the batch. With Sentinel, at least one replica must
     have it.
     """
+
+    # Small batches, because each blocks Redis. Several at a time, because each may have to wait for a slow replica.
+    batch_limits = BatchLimits(events=2048, concurrent_batches=4)
 
     def __init__(
         self,

@@ -25,7 +25,15 @@ from urlshortener.analytics.access_record import (
 )
 from urlshortener.analytics.day_record import QUARTER_HOURS_PER_DAY, DayClicks, DayRecord
 from urlshortener.analytics.gaps import EpochUpdate, SequenceRange, epoch_updates, find_counted_prefixes, find_gaps
-from urlshortener.analytics.repository import MISSING_AFTER, Gap, LinkCounts, LinkStats, RecordResult, StatsPage
+from urlshortener.analytics.repository import (
+    MISSING_AFTER,
+    BatchLimits,
+    Gap,
+    LinkCounts,
+    LinkStats,
+    RecordResult,
+    StatsPage,
+)
 from urlshortener.analytics.sqlite.days import (
     DayAndCode,
     count_days,
@@ -93,6 +101,8 @@ class SqliteAnalytics:
     The constructor raises ConfigError if the file has other content or was written by an incompatible version.
     """
 
+    # A batch rewrites the rows of all its links, however many clicks each has. So a few large batches are fastest.
+    batch_limits = BatchLimits(events=16_384, concurrent_batches=1)
     grace_seconds = 0.0  # a commit is on disk before record() returns
     generation = 0
 
