@@ -2,7 +2,12 @@ BIN := .venv/bin
 SCRIPTS := scripts/setup scripts/go-at-least scripts/collector scripts/oauth2-proxy scripts/try-image scripts/create-env .ci/run k8s/helm/install-operators.sh k8s/seal.sh tests/installation/certificate_authority.sh
 # Suites run in two processes, file by file. Selected tests run in one process, so that -s shows their output.
 IN_PARALLEL := --numprocesses 2 --dist loadfile --no-loadscope-reorder
+# Tests create thousands of databases. They are kept in memory if there is enough, because disks are slow to sync them.
+IN_MEMORY = $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | awk '$$1 > 4e9 && !/noexec/ { print "TMPDIR=/dev/shm"; exit }')
 LOCK := $(BIN)/uv pip compile --quiet --generate-hashes --no-header --python-version 3.11 --no-emit-index-url
+
+# Tests start Python hundreds of times, which is slow without cached bytecode.
+unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
 .PHONY: help run env test test-end-to-end test-installation test-one-server check format docs translations bench drill drill-short cluster dist lock clean
@@ -21,11 +26,11 @@ env: ## Create .env for Docker Compose: PUBLIC_URL, ports and random secrets; ex
 
 test: ## Run the unit and integration tests, or selected tests: make test ARGS="-k redirect"
 	@scripts/setup dev servers
-	@$(BIN)/pytest $(or $(ARGS),$(IN_PARALLEL) --ignore=tests/end_to_end --ignore=tests/installation)
+	@$(IN_MEMORY) $(BIN)/pytest $(or $(ARGS),$(IN_PARALLEL) --ignore=tests/end_to_end --ignore=tests/installation)
 
 test-end-to-end: ## Test the running services: pages in a browser, outages, backups, traces
 	@scripts/setup dev servers
-	@$(BIN)/pytest $(IN_PARALLEL) tests/end_to_end
+	@$(IN_MEMORY) $(BIN)/pytest $(IN_PARALLEL) tests/end_to_end
 
 test-installation: ## Install the wheel on each Python
 	@scripts/setup dev

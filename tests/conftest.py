@@ -6,17 +6,25 @@ with the test run, even if it is killed.
 """
 
 import contextlib
+import functools
 import gc
 import os
 import shutil
 from collections.abc import Iterator
+from unittest import mock
 
+import httpx
 import pytest
 
 from tests.local_servers.postgresql import Postgresql, PostgresqlPair
 from tests.local_servers.rabbitmq import Rabbitmq
 from tests.local_servers.redis import Redis, RedisSentinel
 from tests.local_servers.server import ServerMissing
+
+
+def pytest_configure() -> None:
+    """Collect garbage as rarely as the services do."""
+    gc.set_threshold(20_000)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -27,6 +35,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def pytest_collection_finish() -> None:
     """Exempt modules and tests from garbage collection, whose pauses count towards the time limits of the services."""
     gc.freeze()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _shared_tls_context() -> Iterator[None]:
+    """Load the root certificates once. httpx would load them for every client, which takes longer than a request."""
+    with mock.patch("httpx._transports.default.create_ssl_context", functools.cache(httpx.create_ssl_context)):
+        yield
 
 
 @contextlib.contextmanager

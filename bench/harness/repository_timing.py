@@ -18,12 +18,6 @@ _BATCH = 64
 _MADE_FROM = datetime(2026, 1, 1, tzinfo=UTC)  # links.py creates one link for each millisecond since then
 
 
-async def milliseconds(store: LinkRepository, links: int, times: int = 200) -> Mapping[str, float]:
-    """Return the median time of each operation. `links` is the number of links in the repository."""
-    read = await milliseconds_to_read(store, links, times)
-    return {**read, **await milliseconds_to_create(store, links, times)}
-
-
 async def milliseconds_to_read(store: LinkRepository, links: int, times: int = 200) -> Mapping[str, float]:
     """Return the median times to find and to list links."""
 

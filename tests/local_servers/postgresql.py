@@ -19,6 +19,7 @@ listen_addresses = '127.0.0.1'
 max_connections = 200
 shared_buffers = 32MB
 jit = off
+dynamic_shared_memory_type = mmap  # in the data folder: a killed server would leave files in /dev/shm
 wal_level = replica
 hot_standby = on
 password_encryption = scram-sha-256

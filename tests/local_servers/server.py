@@ -6,6 +6,7 @@ import os
 import pwd
 import shutil
 import signal
+import stat
 import subprocess
 import sys
 import tempfile
@@ -34,7 +35,8 @@ class ServerMissing(Exception):
 def _folder_of_this_run() -> Path:
     """Create the folder of this test process. It is removed when the process ends, even by SIGKILL."""
     # Not below pytest's temporary folder: other users cannot read that, and its path is too long for a Unix socket.
-    folder = Path(tempfile.mkdtemp(prefix="urlshortener-", dir="/tmp"))
+    is_shared = Path(tempfile.gettempdir()).stat().st_mode & stat.S_IWOTH
+    folder = Path(tempfile.mkdtemp(prefix="urlshortener-", dir=None if is_shared else "/tmp"))
     folder.chmod(0o711)
     _keepers_of_folders.append(_keep(folder, ["sleep", "infinity"]))
     return folder
@@ -51,7 +53,7 @@ def _keep(folder: Path, command: Sequence[str], **options: Any) -> subprocess.Po
 
 
 class Server(ABC):
-    """A server on loopback with its own folder below /tmp and ports that survive restarts.
+    """A server on loopback with its own temporary folder and ports that survive restarts.
 
     All methods block. `start` and `stop` can take seconds, so in an event loop call them with `asyncio.to_thread`.
     The server is killed when the test process ends, even by SIGKILL (subreaper.py).

@@ -27,11 +27,11 @@ def _read(lines: Iterable[bytes]) -> zxingcpp.Barcode:
 
 def read_png(content: bytes) -> zxingcpp.Barcode:
     """Read a code on white paper. A colour is as bright as its green part."""
-    _, _, lines, _ = png.Reader(bytes=content).asRGBA8()
-    return _read(
-        bytes(255 - (255 - green) * alpha // 255 for green, alpha in zip(line[1::4], line[3::4], strict=True))
-        for line in lines
-    )
+    reader = png.Reader(bytes=content)
+    _, _, lines, info = reader.read()
+    palette = reader.palette("force") if "palette" in info else [(0, 0, 0, 255), (255, 255, 255, 255)]
+    greys = bytes(255 - (255 - green) * alpha // 255 for _, green, _, alpha in palette)
+    return _read(bytes(line).translate(greys.ljust(256)) for line in lines)
 
 
 def read_svg(content: str) -> zxingcpp.Barcode:

@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import gc
 import importlib
 import os
 import sys
@@ -73,6 +74,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     back end is unavailable, 78 for an invalid configuration, 130 after Ctrl-C.
     """
     parsed = _parser().parse_args(arguments)
+    gc.set_threshold(20_000)  # collect garbage less often: imports and bulk creates allocate many objects
     os.umask(0o077)  # new files can contain links and visitors' data, so only their owner may read them
     try:
         sys.exit(_run(parsed, _read_settings(parsed.command)))

@@ -87,11 +87,10 @@ def _limit_garbage_collection() -> None:
     """Reduce the time for which the garbage collector blocks the event loop.
 
     Existing objects are excluded, because they live as long as the process, and scanning a hundred thousand of them
-    takes tens of milliseconds. New objects are scanned less often. This makes a bulk create of 1,000 links 10 % faster.
+    takes tens of milliseconds.
     """
     gc.collect()
     gc.freeze()
-    gc.set_threshold(20_000)
 
 
 async def _drain(readiness: Readiness, signals: _Signals, delay: timedelta) -> None:
