@@ -26,15 +26,16 @@ DayAndCode = tuple[int, str]
 
 _decode_clicks = msgspec.json.Decoder(DayClicks).decode
 _decode_record = msgspec.json.Decoder(dict[str, int]).decode
+_split_records = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_RECORDS_IN_A_STEP = 1_000  # limits the memory that a large batch needs
+_EMPTY = msgspec.Raw(b"{}")
 
+# All records are in one row, because the driver waits for the GIL after each row.
 _STORED = """
-SELECT json_group_array(json_array(day, code, clicks)) FROM json_each(?) AS wanted JOIN day_values
-ON day = json_extract(wanted.value, '$[0]') AND code = json_extract(wanted.value, '$[1]')
+SELECT '{' || coalesce(group_concat(json_quote(code) || ':' || clicks), '') || '}' FROM day_values
+WHERE day = ? AND code IN (SELECT value FROM json_each(?))
 """
-_STORE = """
-INSERT OR REPLACE INTO day_values
-SELECT json_extract(value, '$[0]'), json_extract(value, '$[1]'), json_extract(value, '$[2]') FROM json_each(?)
-"""
+_STORE = "INSERT OR REPLACE INTO day_values SELECT ?, key, value FROM json_each(?)"
 _FIND = """
 WITH RECURSIVE days (day) AS (
     SELECT max(?, (SELECT min(day) FROM day_values)) UNION ALL
@@ -57,21 +58,30 @@ def count_days(
     connection: sqlite3.Connection, accesses: Sequence[Access], new_visitors: Mapping[DayAndCode, int]
 ) -> None:
     """Add accesses of open days to the records of their links, and to the records ALL_LINKS and TOP_LINKS."""
-    by_link: defaultdict[DayAndCode, list[Access]] = defaultdict(list)
-    by_day: defaultdict[int, list[Access]] = defaultdict(list)
+    for day in {access.day for access in accesses}:
+        _count_day(connection, day, [access for access in accesses if access.day == day], new_visitors)
+
+
+def _count_day(
+    connection: sqlite3.Connection, day: int, accesses: Sequence[Access], new_visitors: Mapping[DayAndCode, int]
+) -> None:
+    by_code: defaultdict[str, list[Access]] = defaultdict(list)
     for access in accesses:
-        by_link[access.day, access.code].append(access)
-        by_day[access.day].append(access)
-    sums = [(day, code) for day in by_day for code in (ALL_LINKS, TOP_LINKS)]
-    records = _Records(connection, [*by_link, *sums])
-    for (day, code), followed in by_link.items():
-        records.add(day, code, followed, new_visitors.get((day, code), 0))
-    for day, followed in by_day.items():
-        clicks = {code: records.new[day, code][CLICKS] for code in {access.code for access in followed}}
-        visitors = sum(new_visitors.get((day, code), 0) for code in clicks)
-        records.add(day, ALL_LINKS, followed, visitors)
-        records.update_top_links(day, clicks)
-    records.store()
+        by_code[access.code].append(access)
+    codes = sorted(by_code)  # rows are written faster in the order of the table
+    visitors = {code: new_visitors.get((day, code), 0) for code in codes}
+    clicks: dict[str, int] = {}
+    for first in range(0, len(codes), _RECORDS_IN_A_STEP):
+        step = codes[first : first + _RECORDS_IN_A_STEP]
+        stored = _read_records(connection, day, step)
+        records = {code: _add(stored[code], by_code[code], visitors[code], size=len(stored[code])) for code in step}
+        connection.execute(_STORE, (day, to_json(records)))
+        clicks |= {code: record[CLICKS] for code, record in records.items()}
+    stored = _read_records(connection, day, [ALL_LINKS, TOP_LINKS])
+    sums = {ALL_LINKS: _add(stored[ALL_LINKS], accesses, sum(visitors.values()))}
+    if update_top_links(top_links := _decode_record(stored[TOP_LINKS]), clicks):
+        sums[TOP_LINKS] = top_links
+    connection.execute(_STORE, (day, to_json(sums)))
 
 
 @lru_cache(256)
@@ -80,37 +90,29 @@ def _total_keys(quarter_hour: int, day: int, is_bot: bool) -> Sequence[str]:
     return (CLICKS, *([BOTS] if is_bot else []), *quarter_hour_keys(quarter_hour, day, is_bot=is_bot))
 
 
-class _Records:
-    """The records that a batch changes."""
+def _read_records(connection: sqlite3.Connection, day: int, codes: Sequence[str]) -> Mapping[str, msgspec.Raw]:
+    """Return the record of each code as JSON. A code without clicks on this day has an empty record."""
+    (found,) = connection.execute(_STORED, (day, to_json(codes))).fetchone()
+    return dict.fromkeys(codes, _EMPTY) | _split_records(found)
 
-    def __init__(self, connection: sqlite3.Connection, keys: Sequence[DayAndCode]) -> None:
-        self._connection = connection
-        # All records are in one row, because the driver waits for the GIL after each row.
-        (found,) = connection.execute(_STORED, (to_json(list(keys)),)).fetchone()
-        self._stored = {(day, code): text for day, code, text in msgspec.json.decode(found)}
-        self.new: dict[DayAndCode, dict[str, int]] = {}
 
-    def add(self, day: int, code: str, accesses: Sequence[Access], new_visitors: int) -> None:
-        text = self._stored.get((day, code), "{}")
-        record = self.new[day, code] = _decode_record(text)
-        values: dict[str, int] = {}  # most links have few accesses in a batch, and creating a Counter is slow
-        for access in accesses:
-            for key in access.values:
-                values[key] = values.get(key, 0) + 1
-            for key in _total_keys(access.quarter_hour, day, access.is_bot):
-                record[key] = record.get(key, 0) + 1
-        add_values(record, values, size=0 if code == ALL_LINKS else len(text))
-        if new_visitors:
-            record[VISITORS] = record.get(VISITORS, 0) + new_visitors
-
-    def update_top_links(self, day: int, clicks: Mapping[str, int]) -> None:
-        record = _decode_record(self._stored.get((day, TOP_LINKS), "{}"))
-        if update_top_links(record, clicks):
-            self.new[day, TOP_LINKS] = record
-
-    def store(self) -> None:
-        rows = [(day, code, to_json(record)) for (day, code), record in self.new.items()]
-        self._connection.execute(_STORE, (to_json(rows),))
+def _add(stored: msgspec.Raw, accesses: Sequence[Access], new_visitors: int, *, size: int = 0) -> dict[str, int]:
+    """Return the sum of a stored record and new accesses. See `add_values` for `size`."""
+    record = _decode_record(stored)
+    new_values: dict[str, int] = {}
+    for access in accesses:
+        for key in access.values:
+            if key in record:
+                record[key] += 1
+            else:
+                new_values[key] = new_values.get(key, 0) + 1
+        for key in _total_keys(access.quarter_hour, access.day, access.is_bot):
+            record[key] = record.get(key, 0) + 1
+    if new_values:
+        add_values(record, new_values, size=size)
+    if new_visitors:
+        record[VISITORS] = record.get(VISITORS, 0) + new_visitors
+    return record
 
 
 def find_days(connection: sqlite3.Connection, code: str, first: int, last: int) -> Mapping[int, DayRecord]:

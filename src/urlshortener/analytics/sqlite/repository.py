@@ -321,7 +321,7 @@ def _count_links(
         visitors[code] += count
     rows = [
         (code, len(same), sum(each.is_bot for each in same), visitors[code], max(each.at_us for each in same))
-        for code, same in by_code.items()
+        for code, same in sorted(by_code.items())  # rows are written faster in the order of the table
     ]
     connection.execute(_COUNT_LINKS, (to_json(rows),))
 
