@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol, TypeAlias, TypeVar
 
-from sqlalchemy import Column, ColumnElement, Table
+from sqlalchemy import Column, ColumnElement, FromClause, Table
 from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection
 
@@ -88,10 +88,12 @@ class Database(Protocol):
         """
         ...
 
-    def link_may_have_tag(
-        self, tag_as_json: str, newest: int | None = None, before: datetime | None = None
-    ) -> ColumnElement[bool]:
-        """Like `link_contains`, for a tag. The condition may also be true for some links without the tag."""
+    def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
+        """Like `link_contains`, for an ASCII word, and without an index. `rows` has the columns of a link."""
+        ...
+
+    def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
+        """Return the condition that a link has this tag. See `link_contains` for the other arguments."""
         ...
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:

@@ -17,18 +17,25 @@ from typing import Any, NoReturn, TypeVar
 
 from sqlalchemy import (
     ColumnElement,
+    FromClause,
     Select,
     Subquery,
     Table,
     Text,
+    and_,
     any_,
     bindparam,
+    case,
     cast,
     collate,
+    false,
     func,
     literal,
+    literal_column,
+    or_,
     select,
     text,
+    true,
     type_coerce,
 )
 from sqlalchemy.dialects import postgresql
@@ -45,7 +52,7 @@ from urlshortener.database.base import ChangeListener, RowRefused, columns_of
 from urlshortener.database.migrations import MigrationOutcome
 from urlshortener.database.postgresql_connect import DRIVER_ERRORS, Connector, Driver, NoServer, Role, Servers, sqlstate
 from urlshortener.database.postgresql_listen import CHANNEL, NotificationListener
-from urlshortener.database.schema import HAS_TAGS, UtcTime, links, searched_text
+from urlshortener.database.schema import SEARCHED_LENGTH, UtcTime, links, searched_fields, searched_text
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
@@ -183,15 +190,17 @@ class PostgresqlDatabase:
         matches = select(rows.c.id).where(_contains(searched_text(rows), text))
         return _is_among(matches)
 
-    def link_may_have_tag(
-        self, tag_as_json: str, newest: int | None = None, before: datetime | None = None
-    ) -> ColumnElement[bool]:
-        if newest is not None:
-            rows = _newest_links(newest, before)
-            return _is_among(select(rows.c.id).where(func.strpos(rows.c.tags, tag_as_json) > 0))
-        has_tag = cast(links.c.tags, postgresql.JSONB).contains(cast(literal(f"[{tag_as_json}]"), postgresql.JSONB))
-        matches = select(links.c.id).where(HAS_TAGS, has_tag).correlate(None)
-        return _is_among(matches)
+    def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
+        is_short = func.octet_length(rows.c.target) <= SEARCHED_LENGTH
+        is_in_target = and_(is_short, rows.c.target.contains(word, autoescape=True))  # faster than converting the case
+        fields = (func.lower(collate(field, "C")) for field in searched_fields(rows))
+        found = or_(is_in_target, *(field.contains(word.lower(), autoescape=True) for field in fields))
+        return case((found, true()), else_=false())  # without CASE, the planner would expect few matches
+
+    def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
+        rows = links if newest is None else _newest_links(newest, before)
+        has_tag = cast(rows.c.tags, postgresql.JSONB).contains(func.jsonb_build_array(literal(tag, Text)))
+        return _is_among(select(rows.c.id).where(rows.c.tags != literal_column("'[]'"), has_tag).correlate(None))
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:
         return condition  # PostgreSQL has statistics

@@ -171,6 +171,14 @@ HAS_TAGS = links.c.tags != literal_column("'[]'")
 """Queries need this condition to use the index `links_tags`."""
 
 _SPACE: ColumnElement[str] = literal_column("' '")
+SEARCHED_LENGTH = 256
+"""How many characters of a target are searched. The search indexes depend on this number."""
+
+
+def searched_fields(source: FromClause) -> list[ColumnElement[str]]:
+    """Return the parts of `searched_text`, for a search without an index."""
+    target = func.substr(source.c.target, 1, SEARCHED_LENGTH)
+    return [type_coerce(field, Text) for field in (target, source.c.title, source.c.tags, source.c.code)]
 
 
 def searched_text(source: FromClause = links) -> ColumnElement[str]:
@@ -185,7 +193,7 @@ def searched_text(source: FromClause = links) -> ColumnElement[str]:
         .concat(_SPACE)
         .concat(type_coerce(source.c.tags, Text))
         .concat(_SPACE)
-        .concat(func.substr(source.c.target, literal_column("1"), literal_column("256")))
+        .concat(func.substr(source.c.target, literal_column("1"), literal_column(str(SEARCHED_LENGTH))))
     )
     # Without the parentheses, the collation would only apply to the last part, and the index would not be used.
     return func.lower(collate(Grouping(text), "default"))

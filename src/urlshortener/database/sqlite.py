@@ -23,6 +23,7 @@ from sqlalchemy import (
     Column,
     ColumnElement,
     Connection,
+    FromClause,
     Select,
     Table,
     TextClause,
@@ -30,6 +31,7 @@ from sqlalchemy import (
     event,
     func,
     literal_column,
+    or_,
     select,
     table,
     text,
@@ -43,7 +45,7 @@ from sqlalchemy.pool import ConnectionPoolEntry
 from urlshortener.database import migrations
 from urlshortener.database.base import ChangeListener, RowRefused, columns_of
 from urlshortener.database.migrations import MigrationOutcome
-from urlshortener.database.schema import TextList, UtcTime, links
+from urlshortener.database.schema import SEARCHED_LENGTH, TextList, UtcTime, links, searched_fields
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import ConfigError, OutcomeUnknown, StoreUnavailable
@@ -53,6 +55,7 @@ Item = TypeVar("Item")
 T = TypeVar("T")
 
 _search = table("links_search", column("rowid"), column("links_search"))  # a full-text index, see migration 0010
+_tags = table("links_search_tags", column("tag"), column("link"))  # see migration 0020
 
 _MAX_ROW = 2**63 - 1
 _MAX_DISORDER = 1_000
@@ -130,17 +133,14 @@ class SqliteDatabase:
         self, text: str, newest: int | None = None, before: datetime | None = None
     ) -> ColumnElement[bool]:
         phrase = '"{}"'.format(text.replace('"', '""'))
-        matches = select(_search.c.rowid).where(_search.c.links_search.match(phrase))
-        if newest is not None:  # rows are numbered in the order of their creation
-            matches = matches.order_by(_search.c.rowid.desc()).limit(newest)
-            if before is not None:
-                matches = matches.where(_search.c.rowid <= _last_row(before))
-        return literal_column("links.rowid").in_(matches)
+        return _is_among(_search.c.rowid, _search.c.links_search.match(phrase), newest, before)
 
-    def link_may_have_tag(
-        self, tag_as_json: str, newest: int | None = None, before: datetime | None = None
-    ) -> ColumnElement[bool]:
-        return self.link_contains(tag_as_json, newest, before)
+    def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
+        is_in_target = func.instr(rows.c.target, word).between(1, SEARCHED_LENGTH + 1 - len(word))  # faster than LIKE
+        return or_(is_in_target, *(field.contains(word, autoescape=True) for field in searched_fields(rows)))
+
+    def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
+        return _is_among(_tags.c.link, _tags.c.tag == tag, newest, before)
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:
         return func.likely(condition)
@@ -343,6 +343,18 @@ def _enable_wal(cursor: Any) -> None:
                 raise
             time.sleep(0.01)
     cursor.execute("PRAGMA journal_mode=WAL")
+
+
+def _is_among(
+    row: ColumnElement[int], condition: ColumnElement[bool], newest: int | None, before: datetime | None
+) -> ColumnElement[bool]:
+    """Return the condition that a search in an index finds a link. `row` is the column with the link's row number."""
+    matches = select(row).where(condition)
+    if newest is not None:  # rows are numbered in the order of their creation
+        matches = matches.order_by(row.desc()).limit(newest)
+        if before is not None:
+            matches = matches.where(row <= _last_row(before))
+    return literal_column("links.rowid").in_(matches)
 
 
 def _last_row(before: datetime) -> ColumnElement[int]:

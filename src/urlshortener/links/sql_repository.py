@@ -31,6 +31,7 @@ from urlshortener.links.sql_selection import (
     conditions_of,
     count_statement,
     page_statements,
+    sorting_statement,
 )
 from urlshortener.links.target_url import is_safe_location
 from urlshortener.telemetry import LOG
@@ -40,6 +41,7 @@ Result = TypeVar("Result")
 
 KEY_LIFETIME = timedelta(days=30)
 _NEWEST_MATCHES = 2_000  # how many of the newest links are searched before all links are searched
+_MAX_SORTED = 20_000  # if more links match a filter, it is faster to read the links in the order of an index
 MAX_RANDOM_CODES = 8  # how many random codes to try for a link, before an error is returned
 
 
@@ -385,11 +387,13 @@ class SqlLinkRepository:
         read = self._database.read_slowly if has_filter or sort != CREATED else self._database.read
         # If many links match a search, the newest links contain enough of them to fill a page.
         steps = (_NEWEST_MATCHES, None) if selection.is_search and sort == CREATED else (None,)
+        has_few = has_filter and sort != CREATED and not selection.is_search and await self._has_few_matches(selection)
         rows: list[AnyRow] = []
         for newest in steps:
             conditions = await self._conditions(selection, newest, after)
+            query = conditions, sort, after, limit + 1  # one more, to detect another page
             rows = []
-            for statement in page_statements(conditions, sort, after, limit + 1):  # one more, to detect another page
+            for statement in [sorting_statement(*query)] if has_few else page_statements(*query):
                 if len(rows) <= limit:
                     rows += await read(partial(_all, statement=statement))
             if len(rows) > limit:
@@ -399,6 +403,9 @@ class SqlLinkRepository:
             return LinkPage(_safe(links), None)
         unique = links[-1].id if sort in (CREATED, CHANGED) else links[-1].code
         return LinkPage(_safe(links), PageCursor(rows[limit - 1][-1], unique))
+
+    async def _has_few_matches(self, selection: LinkFilter) -> bool:
+        return await self.count(selection, _MAX_SORTED) < _MAX_SORTED
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
         for newest in (_NEWEST_MATCHES, None) if selection.is_search and limit else (None,):
@@ -412,7 +419,7 @@ class SqlLinkRepository:
         self, selection: LinkFilter, newest: int | None, after: PageCursor | None = None
     ) -> Sequence[ColumnElement[bool]]:
         is_common = False
-        if newest is None and (statement := common_text_statement(selection.text)) is not None:
+        if newest is None and (statement := common_text_statement(self._database, selection.text)) is not None:
             ((is_common,),) = await self._database.read_slowly(partial(_all, statement=statement))
         return conditions_of(self._database, selection, self._now(), newest, after, is_common_text=is_common)
 

@@ -8,11 +8,9 @@ from typing import Any
 import msgspec
 from sqlalchemy import (
     ColumnElement,
-    FromClause,
     Select,
     and_,
     case,
-    cast,
     exists,
     false,
     func,
@@ -21,12 +19,10 @@ from sqlalchemy import (
     select,
     true,
     tuple_,
-    type_coerce,
 )
-from sqlalchemy.types import Text
 
 from urlshortener.database.base import Database, columns_of
-from urlshortener.database.schema import IS_IN_OTHER_SPACE, Bytewise, UtcTime, link_clicks, links
+from urlshortener.database.schema import IS_IN_OTHER_SPACE, UtcTime, link_clicks, links
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET, Link
 from urlshortener.links.selection import (
@@ -83,12 +79,23 @@ def page_statements(
     return [followed.where(tuple_(value, unique) < tuple_(after.value, after.link)), others]
 
 
+def sorting_statement(
+    conditions: Sequence[ColumnElement[bool]], sort: str, after: PageCursor | None, limit: int
+) -> Select[Any]:
+    """Like `page_statements`, but find all matches first, and then sort them. This is faster if there are few."""
+    value = func.coalesce(_ORDERS[sort][0], _WITHOUT_CLICKS.get(sort))  # no index has this order
+    unique = links.c.code if sort in _WITHOUT_CLICKS else links.c.id
+    rows = links.outerjoin(link_clicks, links.c.code == link_clicks.c.code)
+    page = select(*_COLUMNS, value).select_from(rows).where(*conditions).order_by(value.desc(), unique.desc())
+    return (page if after is None else page.where(tuple_(value, unique) < tuple_(after.value, after.link))).limit(limit)
+
+
 def count_statement(conditions: Sequence[ColumnElement[bool]], limit: int | None) -> Select[Any]:
     matches = select(literal(1)).select_from(links).where(*conditions).limit(limit)
     return select(func.count()).select_from(matches.subquery())
 
 
-def common_text_statement(text: str) -> Select[Any] | None:
+def common_text_statement(database: Database, text: str) -> Select[Any] | None:
     """Return a statement that checks whether at least a tenth of a sample of links contain a text.
 
     For such a text, reading all links is faster than the search index. Return None if only the index can find the text.
@@ -96,14 +103,9 @@ def common_text_statement(text: str) -> Select[Any] | None:
     if not _ASCII_WORD.fullmatch(text):
         return None
     sample = select(links).order_by(links.c.id).limit(_SAMPLE_SIZE).subquery()  # ids are random
-    return select(func.count() >= _SAMPLE_SIZE // 10).select_from(sample).where(_contains_word(sample, text))
-
-
-def _contains_word(rows: FromClause, word: str) -> ColumnElement[bool]:
-    """Return the same condition as `Database.link_contains` for an ASCII word, without using the search index."""
-    fields = (func.substr(rows.c.target, 1, 256), rows.c.title, rows.c.tags, rows.c.code)
-    matches = (func.lower(cast(field, Bytewise)).contains(word.lower(), autoescape=True) for field in fields)
-    return case((or_(*matches), true()), else_=false())  # without CASE, PostgreSQL would expect few matches
+    return (
+        select(func.count() >= _SAMPLE_SIZE // 10).select_from(sample).where(database.row_contains_word(sample, text))
+    )
 
 
 def conditions_of(
@@ -125,16 +127,12 @@ def conditions_of(
     before = after.value if after is not None and isinstance(after.value, datetime) else None
     newest = None if is_deleted else newest
     if is_common_text:
-        conditions.append(_contains_word(links, selection.text))
+        conditions.append(database.row_contains_word(links, selection.text))
     elif selection.text:
         spellings = {selection.text, _as_json(selection.text)[1:-1]}  # tags escape quotation marks and backslashes
         conditions.append(or_(*(database.link_contains(text, newest, before) for text in spellings)))
     if selection.tag is not None:
-        as_json = _as_json(selection.tag)
-        conditions.append(database.link_may_have_tag(as_json, newest, before))
-        # The bracket or comma before the tag excludes tags that only contain this text. Tags contain no commas.
-        tags = type_coerce(links.c.tags, Text)
-        conditions.append(or_(*(tags.contains(start + as_json, autoescape=True) for start in "[,")))
+        conditions.append(database.link_has_tag(selection.tag, newest, before))
     conditions += _is_in_space(database, selection)
     if selection.created_by is not None:
         conditions.append(links.c.created_by == selection.created_by)
