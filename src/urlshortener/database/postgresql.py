@@ -19,7 +19,6 @@ from sqlalchemy import (
     ColumnElement,
     FromClause,
     Select,
-    Subquery,
     Table,
     Text,
     and_,
@@ -52,7 +51,7 @@ from urlshortener.database.base import ChangeListener, RowRefused, columns_of
 from urlshortener.database.migrations import MigrationOutcome
 from urlshortener.database.postgresql_connect import DRIVER_ERRORS, Connector, Driver, NoServer, Role, Servers, sqlstate
 from urlshortener.database.postgresql_listen import CHANNEL, NotificationListener
-from urlshortener.database.schema import SEARCHED_LENGTH, UtcTime, links, searched_fields, searched_text
+from urlshortener.database.schema import HAS_TAGS, SEARCHED_LENGTH, UtcTime, links, searched_fields, searched_text
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
@@ -184,23 +183,22 @@ class PostgresqlDatabase:
     def link_contains(
         self, text: str, newest: int | None = None, before: datetime | None = None
     ) -> ColumnElement[bool]:
-        if newest is None:
-            return _contains(searched_text(), text)
-        rows = _newest_links(newest, before)
-        matches = select(rows.c.id).where(_contains(searched_text(rows), text))
-        return _is_among(matches)
+        contains = _contains(searched_text(), text)
+        return contains if newest is None else _in_newest_links(contains, newest, before)
 
     def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
         is_short = func.octet_length(rows.c.target) <= SEARCHED_LENGTH
         is_in_target = and_(is_short, rows.c.target.contains(word, autoescape=True))  # faster than converting the case
         fields = (func.lower(collate(field, "C")) for field in searched_fields(rows))
-        found = or_(is_in_target, *(field.contains(word.lower(), autoescape=True) for field in fields))
-        return case((found, true()), else_=false())  # without CASE, the planner would expect few matches
+        return _without_index(or_(is_in_target, *(field.contains(word.lower(), autoescape=True) for field in fields)))
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
-        rows = links if newest is None else _newest_links(newest, before)
-        has_tag = cast(rows.c.tags, postgresql.JSONB).contains(func.jsonb_build_array(literal(tag, Text)))
-        return _is_among(select(rows.c.id).where(rows.c.tags != literal_column("'[]'"), has_tag).correlate(None))
+        items = func.jsonb_build_array(literal(tag, Text))
+        has_tag = and_(HAS_TAGS, cast(links.c.tags, postgresql.JSONB).contains(items))
+        if newest is not None:
+            return _in_newest_links(has_tag, newest, before)
+        # An array is computed first, and only once. With IN, the planner may repeat the query for each link.
+        return links.c.id == any_(func.array(select(links.c.id).where(has_tag).correlate(None).scalar_subquery()))
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:
         return condition  # PostgreSQL has statistics
@@ -281,17 +279,18 @@ def _select(item: type, table: Table, key: ColumnElement[str]) -> Select[Any]:
     return select(*columns_of(item, table)).where(key == any_(values))
 
 
-def _is_among(ids: Select[Any]) -> ColumnElement[bool]:
-    """Return the condition that a link has one of these ids.
+def _in_newest_links(condition: ColumnElement[bool], count: int, before: datetime | None) -> ColumnElement[bool]:
+    """Restrict a condition to the newest links, so that they are read in order until there are enough matches."""
+    end = literal_column("'infinity'") if before is None else before  # with two bounds, the planner expects few rows
+    is_listed = and_(links.c.deleted_at.is_(None), links.c.created_at <= end)
+    newest = select(links.c.created_at).where(is_listed).order_by(links.c.created_at.desc()).limit(count).subquery()
+    start = select(func.min(newest.c.created_at)).scalar_subquery()
+    return and_(is_listed, links.c.created_at >= start, _without_index(condition))
 
-    An array is computed first, and only once. With IN, the planner may repeat the query for each link.
-    """
-    return links.c.id == any_(func.array(ids.scalar_subquery()))
 
-
-def _newest_links(limit: int, before: datetime | None) -> Subquery:
-    recent = select(links).where(links.c.deleted_at.is_(None)).order_by(links.c.created_at.desc()).limit(limit)
-    return (recent if before is None else recent.where(links.c.created_at <= before)).subquery()
+def _without_index(condition: ColumnElement[bool]) -> ColumnElement[bool]:
+    """Hide a condition from the planner, which then uses no index for it, and expects half of the rows to match."""
+    return case((condition, true()), else_=false())
 
 
 def _contains(searched: ColumnElement[str], text: str) -> ColumnElement[bool]:

@@ -181,19 +181,18 @@ def searched_fields(source: FromClause) -> list[ColumnElement[str]]:
     return [type_coerce(field, Text) for field in (target, source.c.title, source.c.tags, source.c.code)]
 
 
-def searched_text(source: FromClause = links) -> ColumnElement[str]:
+def searched_text() -> ColumnElement[str]:
     """Return an SQL expression for the searchable text of a link: its code, title, tags and target.
 
-    The expression is for PostgreSQL. SQLite has a full-text index with the same text. `source` is the table of links,
-    or a query that selects all its columns.
+    The expression is for PostgreSQL. SQLite has a full-text index with the same text.
     """
     text = (
-        source.c.code.concat(_SPACE)
-        .concat(func.coalesce(source.c.title, _SPACE))
+        links.c.code.concat(_SPACE)
+        .concat(func.coalesce(links.c.title, _SPACE))
         .concat(_SPACE)
-        .concat(type_coerce(source.c.tags, Text))
+        .concat(type_coerce(links.c.tags, Text))
         .concat(_SPACE)
-        .concat(func.substr(source.c.target, literal_column("1"), literal_column(str(SEARCHED_LENGTH))))
+        .concat(func.substr(links.c.target, literal_column("1"), literal_column(str(SEARCHED_LENGTH))))
     )
     # Without the parentheses, the collation would only apply to the last part, and the index would not be used.
     return func.lower(collate(Grouping(text), "default"))
