@@ -58,8 +58,11 @@ def count_days(
     connection: sqlite3.Connection, accesses: Sequence[Access], new_visitors: Mapping[DayAndCode, int]
 ) -> None:
     """Add accesses of open days to the records of their links, and to the records ALL_LINKS and TOP_LINKS."""
-    for day in {access.day for access in accesses}:
-        _count_day(connection, day, [access for access in accesses if access.day == day], new_visitors)
+    by_day: defaultdict[int, list[Access]] = defaultdict(list)
+    for access in accesses:
+        by_day[access.day].append(access)
+    for day, of_day in by_day.items():
+        _count_day(connection, day, of_day, new_visitors)
 
 
 def _count_day(
