@@ -7,6 +7,7 @@ import asyncio
 import contextlib
 import heapq
 import json
+import random
 import shutil
 import tempfile
 from collections.abc import AsyncIterator, Callable
@@ -50,8 +51,12 @@ class _ManualClockLoop(asyncio.SelectorEventLoop):
 
     def settle(self) -> None:
         """Run everything that is due at the current time."""
-        for _ in range(60):
-            self.run_until_complete(asyncio.sleep(0))
+
+        async def yield_repeatedly() -> None:
+            for _ in range(180):
+                await asyncio.sleep(0)
+
+        self.run_until_complete(yield_repeatedly())
 
     def advance(self, seconds: float) -> None:
         end = self.seconds + seconds
@@ -148,6 +153,7 @@ class _RecordingSpool(Spool):
 class PublisherModel(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
+        random.seed(0)  # retry delays are random, but Hypothesis needs the same steps to have the same result
         self.loop = _ManualClockLoop()
         self.folder = Path(tempfile.mkdtemp(prefix="publisher-model-"))
         self.appended: set[Identity] = set()

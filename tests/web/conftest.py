@@ -1,7 +1,9 @@
 """Fixtures: the applications of both services with real SQLite files, a manual clock and a fake spool."""
 
 import asyncio
+import functools
 import shutil
+import warnings
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -13,6 +15,8 @@ from typing import Any, cast
 import httpx
 import msgspec
 import pytest
+from pydantic import TypeAdapter
+from pydantic.warnings import UnsupportedFieldAttributeWarning
 from starlette.types import ASGIApp
 
 from tests.analytics.accesses import access
@@ -105,6 +109,23 @@ class FakeSpool:
         if not self.is_slow:
             future.set_result(None)
         return future
+
+
+class _LazyTypeAdapter:
+    """A TypeAdapter that is built on first use."""
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        self._adapter = functools.cache(lambda: TypeAdapter(*arguments, **options))
+
+    def __getattr__(self, name: str) -> Any:
+        with warnings.catch_warnings(action="ignore", category=UnsupportedFieldAttributeWarning):  # as FastAPI does
+            return getattr(self._adapter(), name)
+
+
+@pytest.fixture(autouse=True)
+def _lazy_validators(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Build only the validators that a test uses. Building those of all routes takes longer than most tests."""
+    monkeypatch.setattr("fastapi._compat.v2.TypeAdapter", _LazyTypeAdapter)
 
 
 @pytest.fixture(scope="session")

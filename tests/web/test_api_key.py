@@ -1,6 +1,6 @@
 """All requests below /api/ need a key, including reads. Redirects, health checks and documentation do not."""
 
-from itertools import count
+from itertools import count, product
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -75,9 +75,8 @@ async def api_operations(client: httpx.AsyncClient) -> list[tuple[str, str]]:
     ]
 
 
-@pytest.mark.parametrize(
-    "headers",
-    [
+async def test_every_api_operation_rejects_requests_without_the_key(app: Any) -> None:
+    attempts: list[dict[str, Any]] = [
         {},
         {"Authorization": "Bearer wrong"},
         {"Authorization": f"Basic {API_KEY}"},
@@ -88,15 +87,13 @@ async def api_operations(client: httpx.AsyncClient) -> list[tuple[str, str]]:
         {"Host": "127.0.0.1:8080", "Origin": "http://127.0.0.1:8080", "Sec-Fetch-Site": "same-origin"},
         # DNS rebinding: the name of another site leads to this service
         {"Host": "evil.example:8080", "Origin": "http://evil.example:8080", "Sec-Fetch-Site": "same-origin"},
-    ],
-)
-async def test_every_api_operation_rejects_requests_without_the_key(app: Any, headers: dict[str, Any]) -> None:
+    ]
     async with client_for(app, peer="127.0.0.1", api_key="") as client:
         operations = await api_operations(client)
         assert len(operations) >= 3
-        for method, path in operations:
+        for (method, path), headers in product(operations, attempts):
             answer = await client.request(method, f"{path}?limit=0", headers=headers, content=b"{")
-            assert problem(answer) == (401, "UNAUTHORIZED", None), (method, path)
+            assert problem(answer) == (401, "UNAUTHORIZED", None), (method, path, headers)
             assert answer.headers["www-authenticate"] == "Bearer"
 
 
