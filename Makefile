@@ -28,7 +28,7 @@ test: ## Run the unit and integration tests, or selected tests: make test ARGS="
 	@scripts/setup dev servers
 	@$(IN_MEMORY) $(BIN)/pytest $(or $(ARGS),$(IN_PARALLEL) --ignore=tests/end_to_end --ignore=tests/installation)
 
-test-end-to-end: ## Test the running services: pages in a browser, outages, backups, traces
+test-end-to-end: ## Test the running services: pages in a browser, signals, outages, backups, traces
 	@scripts/setup dev servers
 	@$(IN_MEMORY) $(BIN)/pytest $(IN_PARALLEL) tests/end_to_end
 
