@@ -125,6 +125,19 @@ async def test_existing_codes_that_differ_only_in_case_keep_their_links(empty_da
         assert await store.delete("Dog", later())
 
 
+async def test_existing_links_are_found_by_their_tags(empty_database: EmptyDatabase) -> None:
+    async def create(connection: AsyncConnection) -> None:
+        await connection.run_sync(create_schema, "0018")
+        new = draft()
+        values = {"id": new.id, "code": new.code, "target": new.target, "tags": ("sale", '7" größe')}
+        await connection.execute(sa.insert(links).values(**values, created_at=NOW, updated_at=NOW, touched_at=NOW))
+
+    await empty_database.do(create)
+    await empty_database.migrate()
+    async with opened(SqlLinkRepository(empty_database.connect())) as store:
+        assert [await store.find_tagged(tag, 10) for tag in ("sale", '7" größe', "sal")] == [["cat"], ["cat"], []]
+
+
 async def test_a_migration_fails_if_the_database_is_unreachable() -> None:
     unreachable = Servers((("127.0.0.1", 1),), "app", "secret", "links")
     with pytest.raises(StoreUnavailable):

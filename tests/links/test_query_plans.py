@@ -165,7 +165,7 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
     for selection, index in (
         (LinkFilter("code4321"), "links_search"),
         (LinkFilter(domain="evil.example"), "links_search"),
-        (LinkFilter(tag="sale"), "links_search|links_tags"),
+        (LinkFilter(tag="sale"), "links_search_tags|links_tags"),
         (LinkFilter(state="disabled"), "links_disabled"),
         (LinkFilter(state="expired"), "links_with_end"),
         (LinkFilter(state="scheduled"), "links_with_start"),
@@ -174,6 +174,10 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
         assert re.search(index, await database.plan(-1)), selection
     await store.page(100, selection=LinkFilter("example", space=FIRST_SPACE), sort=CLICKS)
     assert "link_clicks_most" in await database.plan(-1)
+    await store.page(100, selection=LinkFilter(created_before=later(50), space=FIRST_SPACE), sort="changed")
+    assert "links_created" in await database.plan(-1)
+    await store.count(LinkFilter("example", space=FIRST_SPACE), limit=1_000)
+    assert "Seq Scan" not in await database.plan()
 
 
 async def test_a_search_is_not_repeated_for_each_link_right_after_an_import(

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from itertools import product
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -707,6 +708,17 @@ async def test_the_search_index_follows_changes(shop: SqlLinkRepository) -> None
     await shop.change("ant", Change(title="Boots", tags=("winter",), target="https://other.example/"), later())
     for text, codes in (("boots", ["ant"]), ("winter", ["ant"]), ("other.ex", ["ant"]), ("shoes", ["fox", "bee"])):
         assert [link.code for link in (await shop.page(10, selection=LinkFilter(text))).links] == codes
+    for tag, codes in (("winter", ["ant"]), ("summer", ["fox", "bee"])):
+        assert [link.code for link in (await shop.page(10, selection=LinkFilter(tag=tag))).links] == codes
+
+
+async def test_only_the_beginning_of_a_target_is_searched(
+    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await store.add_many([draft(f"ends-{n}", "https://a.example/".ljust(n - 4, "x") + "word") for n in (256, 257)])
+    assert await store.count(LinkFilter("word")) == 1
+    monkeypatch.setattr("urlshortener.links.sql_selection._SAMPLE_SIZE", 0)  # so every word is searched without index
+    assert await store.count(LinkFilter("word")) == await store.count(LinkFilter("WORD")) == 1
 
 
 @pytest.mark.parametrize(
@@ -728,11 +740,12 @@ async def test_links_are_sorted_and_paged(
     ]
     await LinkClicks(connections).save(totals)
     assert await shop.clicks(["ant", "cat"]) == {"ant": ClickTotal(2, later(2))}
-    for size in (1, 2, 3, 6):
-        page = await shop.page(size, sort=sort)
+    few_matches = LinkFilter(created_after=NOW)  # these are sorted without an index
+    for size, selection in product((1, 2, 3, 6), (LinkFilter(), few_matches)):
+        page = await shop.page(size, None, selection, sort)
         seen = [*page.links]
         while page.next is not None:
-            page = await shop.page(size, page.next, sort=sort)
+            page = await shop.page(size, page.next, selection, sort)
             seen += page.links
         assert [link.code for link in seen] == codes.split()
 
