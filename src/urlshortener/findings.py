@@ -3,6 +3,8 @@
 from dataclasses import dataclass
 from enum import Enum
 
+from urlshortener.messages import with_plain_numbers
+
 
 class Level(Enum):
     OK = "ok"
@@ -12,7 +14,10 @@ class Level(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A result of a check. It is printed as `subject: description`, followed by advice on how to fix the problem."""
+    """A result of a check. It is printed as `subject: description`, followed by advice on how to fix the problem.
+
+    The page translates the texts that are a Message.
+    """
 
     subject: str
     level: Level
@@ -20,7 +25,7 @@ class Finding:
     advice: str = ""
 
     def __str__(self) -> str:
-        line = f"{self.level.value:5}  {self.subject}: {self.description}"
+        line = f"{self.level.value:5}  {self.subject}: {with_plain_numbers(self.description)}"
         return f"{line}\n       -> {self.advice}" if self.advice else line
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from urlshortener.errors import InvalidCode
+from urlshortener.messages import Message
 
 MAX_CODE_LENGTH = 255
 
@@ -44,7 +45,9 @@ class LinkKey:
     def parse(cls, text: str) -> Self:
         """Read the text of a key. Raises InvalidCode."""
         if not is_link_key(text):
-            raise InvalidCode(f"A code has 1 to {MAX_CODE_LENGTH} printable characters, without @, ? and #.")
+            raise InvalidCode(
+                Message("A code has 1 to %(max)s printable characters, without @, ? and #.", max=MAX_CODE_LENGTH)
+            )
         code, _, domain = text.partition("@")
         return cls(code, domain)
 

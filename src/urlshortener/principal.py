@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from urlshortener.errors import Forbidden, InvalidParameter
+from urlshortener.messages import Message
 
 FIRST_SPACE = ""
 """The space of ADMIN_TOKEN. It always exists, and is the only one that the pages show."""
@@ -19,6 +20,7 @@ class Role(StrEnum):
 
 
 _ORDER = list(Role)
+_NAMES = {Role.VIEWER: Message("viewer"), Role.EDITOR: Message("editor"), Role.ADMIN: Message("admin")}
 _SPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
 
 
@@ -37,7 +39,14 @@ class Principal:
     def require(self, role: Role) -> None:
         """Raise Forbidden unless the principal has this role or a higher one."""
         if not self.has(role):
-            raise Forbidden(f"This requires the role {role}. {self.name} has the role {self.role}.")
+            raise Forbidden(
+                Message(
+                    "This requires the role %(role)s. %(name)s has the role %(actual)s.",
+                    role=_NAMES[role],
+                    name=self.name,
+                    actual=_NAMES[self.role],
+                )
+            )
 
 
 ADMIN = Principal("admin", Role.ADMIN)
@@ -48,6 +57,6 @@ def admin_of(space: str) -> Principal:
     """Return an admin of a space, for operators. Raises InvalidParameter if the name of the space is not valid."""
     if space != FIRST_SPACE and not _SPACE.fullmatch(space):
         raise InvalidParameter(
-            "A space must have 1 to 64 lower-case letters, digits or hyphens, such as team-a.", "space"
+            Message("A space must have 1 to 64 lower-case letters, digits or hyphens, such as team-a."), "space"
         )
     return Principal(ADMIN.name, ADMIN.role, space)

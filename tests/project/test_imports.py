@@ -20,7 +20,7 @@ _MAY_IMPORT = {
     "principal": set[str](),
     "field_synonyms": set[str](),
     "findings": set[str](),
-    "link_key": {"errors"},
+    "link_key": {"errors", "messages"},
     "telemetry": {"errors"},
     "settings": {"errors", "principal"},
     "database": set[str](),

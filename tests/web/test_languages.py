@@ -1,18 +1,24 @@
 """Pages are in the language of the reader. The API is in English."""
 
+import threading
 from datetime import UTC, datetime
+from functools import cache
 from gettext import NullTranslations
 from zoneinfo import ZoneInfo
 
 import httpx
 import pytest
+from jinja2 import Environment, PackageLoader
 from starlette.requests import Request
 
 from tests.web.conftest import API_KEY, Clock, access_event
 from tests.web.test_dashboard import settings_form, shorten, text_of
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
-from urlshortener.messages import Message
-from urlshortener.web import translation
+from urlshortener.cli.checks import _dead_letters
+from urlshortener.findings import Finding
+from urlshortener.messages import Message, without_full_stop
+from urlshortener.web import pages, translation
+from urlshortener.web.dashboard import render
 from urlshortener.web.dashboard.labels import value_name
 from urlshortener.web.dashboard.render import count_links
 from urlshortener.web.translation import language_of, load_templates, local_time, translate, use_language
@@ -79,6 +85,8 @@ async def test_errors_of_forms_are_translated(browser: httpx.AsyncClient) -> Non
     assert "Der Code cat ist bereits vergeben." in text_of(await shorten(browser, URL, code="cat"))
     table = await browser.post("/ui/import", files={"table": f"url,expires_at\n{URL},bald".encode()})
     assert "bald ist kein Datum." in text_of(table)
+    table = await browser.post("/ui/import", files={"table": f"url,forward_path\n{URL},vielleicht".encode()})
+    assert "Erlaubt sind true und false." in text_of(table)
     browser.cookies.clear()
     assert "Sie sind abgemeldet." in (await browser.get("/ui", headers={"HX-Request": "true"})).json()["detail"]
 
@@ -107,3 +115,50 @@ async def test_the_pages_for_visitors_are_translated_but_json_is_not(shortener: 
         assert "Accept-Language" in page.headers["Vary"]
     assert "Vary" not in (await shortener.get("/cat")).headers
     assert (await shortener.get("/api/v1/urls/dog")).json()["detail"] == "No link has this code."
+
+
+def test_a_percent_sign_is_an_ordinary_character() -> None:
+    message = Message("%(share)s% of 100 %", share=5)
+    assert message == translate(message) == "5% of 100 %"
+    assert translate(Message("100% sure")) == "100% sure"
+    assert load_templates("urlshortener.web").from_string('{{ _("%(a)s%", a=5) }}').render() == "5%"
+
+
+def test_a_message_without_its_full_stop_is_still_translated() -> None:
+    message = without_full_stop(Message("The queue is full."))
+    with use_language("de"):
+        assert (message, translate(message)) == ("The queue is full", "Die Queue ist voll.")
+
+
+async def test_findings_are_translated_only_on_the_page(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
+    findings.append(_dead_letters(Message("events"), 1234))
+    page = await browser.get("/ui/health", headers={"Accept-Language": "de"})
+    for text in ("Ereignisse", "1.234", "<code>urlshortener dead-letters show</code> zeigt die Gründe."):
+        assert text in page.text
+    assert "events: 1234 dead letters" in str(findings[0])
+
+
+@pytest.mark.parametrize("path", ["/ui/sign-in", "/unknown", "/cat+"])
+async def test_the_first_page_loads_neither_catalogue_nor_templates_in_the_event_loop(
+    path: str, browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    threads = set()
+
+    @cache
+    def catalogue(language: str) -> NullTranslations:
+        threads.add(threading.current_thread())
+        return NullTranslations()
+
+    class EmptyTemplates(PackageLoader):
+        def get_source(self, environment: Environment, template: str) -> tuple[str, str, None]:
+            threads.add(threading.current_thread())
+            return '{{ _("Text") }}', template, None
+
+    await shorten(browser, URL, code="cat")
+    monkeypatch.setattr(translation, "_LOADED", set())
+    monkeypatch.setattr(translation, "_catalogue", catalogue)
+    monkeypatch.setattr(pages._TEMPLATES, "loader", EmptyTemplates("urlshortener.web"))
+    monkeypatch.setattr(render._TEMPLATES, "loader", EmptyTemplates("urlshortener.web.dashboard"))
+    browser.cookies.clear()
+    assert (await browser.get(path, headers={"Accept": "text/html"})).text == "Text"
+    assert threading.current_thread() not in threads

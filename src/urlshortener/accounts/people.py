@@ -190,7 +190,7 @@ def _require_admin(principal: Principal) -> None:
     """Raise Forbidden unless the principal is an admin, and NotFound for an admin of another space."""
     principal.require(Role.ADMIN)
     if principal.space != FIRST_SPACE:
-        raise NotFound("Only the first space has people.")
+        raise NotFound(Message("Only the first space has people."))
 
 
 def normalise_email(email: str) -> str:

@@ -16,6 +16,7 @@ from urlshortener.analytics.day_record import DayClicks, DayRecord, merge, only_
 from urlshortener.database.base import Database, RowRefused
 from urlshortener.database.schema import link_days, link_months, link_quarter_hours
 from urlshortener.errors import StoreUnavailable
+from urlshortener.messages import Message
 
 Result = TypeVar("Result")
 
@@ -92,7 +93,7 @@ class DayArchive:
         try:
             return await self._database.write(work)
         except RowRefused as error:
-            raise StoreUnavailable("The database rejected the counts of a day.") from error
+            raise StoreUnavailable(Message("The database rejected the counts of a day.")) from error
 
     async def clean_up(self, today: date, retention: Retention) -> None:
         """Merge old days into months, and delete expired records."""
@@ -205,4 +206,4 @@ class DayArchive:
             async with asyncio.timeout(_WAIT_SECONDS), self._readers:
                 return await self._database.read(work)
         except TimeoutError:
-            raise StoreUnavailable("Too many requests for analytics at once.") from None
+            raise StoreUnavailable(Message("Too many requests for analytics at once.")) from None

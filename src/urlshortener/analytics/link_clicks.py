@@ -10,6 +10,7 @@ from urlshortener.analytics.repository import LinkStats
 from urlshortener.database.base import Database, RowRefused
 from urlshortener.database.schema import link_clicks
 from urlshortener.errors import StoreUnavailable
+from urlshortener.messages import Message
 
 _MAX_ROWS = 1_000  # in one transaction
 
@@ -74,4 +75,4 @@ class LinkClicks:
         try:
             await self._database.write(work)
         except RowRefused as error:
-            raise StoreUnavailable("The database rejected the clicks of links.") from error
+            raise StoreUnavailable(Message("The database rejected the clicks of links.")) from error

@@ -36,6 +36,7 @@ from urlshortener.analytics.time_series import (
 from urlshortener.analytics.user_agents import OTHER
 from urlshortener.errors import InvalidParameter, NotFound
 from urlshortener.link_key import is_link_key
+from urlshortener.messages import Message
 from urlshortener.principal import FIRST_SPACE
 
 _DAY = timedelta(days=1)
@@ -122,8 +123,10 @@ class AnalyticsService:
         """Raise NotFound if not all links belong to this space: ALL_LINKS includes the clicks of every space."""
         if space != FIRST_SPACE or await self._spaces.has_other_spaces():
             raise NotFound(
-                "The counts of all links together are only available while there is a single space. Request the counts"
-                " of single links."
+                Message(
+                    "The counts of all links together are only available while there is a single space. Request the "
+                    "counts of single links."
+                )
             )
 
     async def only_in(self, space: str, codes: Sequence[str]) -> Sequence[str]:
@@ -184,7 +187,10 @@ class AnalyticsService:
             start = max(max(end, oldest) - _DEFAULT_DAYS * _DAY, oldest)
         if not oldest <= start < end:
             raise InvalidParameter(
-                f"start must be before end, not in the future, and not before {oldest}: older counts are removed.",
+                Message(
+                    "start must be before end, not in the future, and not before %(oldest)s: older counts are removed.",
+                    oldest=oldest,
+                ),
                 "start",
             )
         first_single_day = self._retention.first_single_day(today)
@@ -264,7 +270,10 @@ class AnalyticsService:
         """
         if period.start < self.first_single_day:
             raise InvalidParameter(
-                f"start must not be before {self.first_single_day}: older breakdowns are kept by month.", "start"
+                Message(
+                    "start must not be before %(day)s: older breakdowns are kept by month.", day=self.first_single_day
+                ),
+                "start",
             )
         counts = await self._count_value(code, dimension, value, period)
         if before is None or before.start < self.first_single_day:
@@ -424,14 +433,19 @@ class AnalyticsService:
 
 
 def _not_found() -> NotFound:
-    return NotFound("No link has this code.")
+    return NotFound(Message("No link has this code."))
 
 
 def _check_retention(at: datetime, name: str, oldest: datetime) -> datetime:
     """Return `at`. Raises InvalidParameter if the counts of that time have been deleted: they would appear as zeros."""
     if at < oldest:
         raise InvalidParameter(
-            f"{name} must not be before {oldest:%Y-%m-%dT%H:%M:%SZ}: older counts are removed.", name
+            Message(
+                "%(name)s must not be before %(oldest)s: older counts are removed.",
+                name=name,
+                oldest=oldest.strftime("%Y-%m-%dT%H:%M:%SZ"),
+            ),
+            name,
         )
     return at
 

@@ -11,6 +11,7 @@ from zoneinfo import ZoneInfo
 from urlshortener.analytics.access_record import first_quarter_hour
 from urlshortener.clock import find_zone
 from urlshortener.errors import InvalidParameter
+from urlshortener.messages import Message
 
 Interval = Literal["hour", "day"]
 
@@ -37,7 +38,7 @@ def parse_zone(name: str) -> ZoneInfo:
     """Return the time zone with this IANA name. Raises InvalidParameter for unknown names."""
     zone = find_zone(name)
     if zone is None:
-        raise InvalidParameter("timezone must be an IANA name, such as Europe/Berlin.", "timezone")
+        raise InvalidParameter(Message("timezone must be an IANA name, such as Europe/Berlin."), "timezone")
     return zone
 
 
@@ -51,11 +52,11 @@ def make_buckets(interval: Interval, start: datetime, end: datetime, zone: tzinf
     Raises InvalidParameter if the end is not after the start, or if there are more than MAX_BUCKETS.
     """
     if start >= end:
-        raise InvalidParameter("end must be after start.", "end")
+        raise InvalidParameter(Message("end must be after start."), "end")
     try:
         edges = _edges_around(interval, start, end, zone)
     except OverflowError:
-        raise InvalidParameter("start and end must be between the years 1 and 9999.", "start") from None
+        raise InvalidParameter(Message("start and end must be between the years 1 and 9999."), "start") from None
     return Buckets(edges[:-1], edges[-1])
 
 
@@ -66,7 +67,11 @@ def _edges_around(interval: Interval, start: datetime, end: datetime, zone: tzin
         if edge >= end:
             break
         if len(edges) > MAX_BUCKETS:
-            raise InvalidParameter(f"There are more than {MAX_BUCKETS} {interval}s between start and end.", "start")
+            unit = Message("hours") if interval == "hour" else Message("days")
+            raise InvalidParameter(
+                Message("There are more than %(max)s %(unit)s between start and end.", max=str(MAX_BUCKETS), unit=unit),
+                "start",
+            )
     return edges
 
 

@@ -7,6 +7,7 @@ import tempfile
 from pathlib import Path
 
 from urlshortener.errors import ConfigError
+from urlshortener.messages import Message
 from urlshortener.system_user import user_name
 
 _SQLITE_SUFFIXES = ("", "-wal", "-shm", ".lock")  # .lock belongs to database/sqlite.py
@@ -41,19 +42,26 @@ def explain(error: OSError, path: Path) -> str:
     path = path.absolute()
     match error.errno:
         case errno.EROFS:
-            return (
-                f"{path} is on a read-only file system. Set DATA_DIR to a writable folder, or make this one writable "
-                "(in a systemd unit: ReadWritePaths=)."
+            return Message(
+                "%(path)s is on a read-only file system. Set DATA_DIR to a writable folder, or make this one "
+                "writable (in a systemd unit: ReadWritePaths=).",
+                path=path,
             )
         case errno.ENOSPC | errno.EDQUOT:
             free = shutil.disk_usage(_nearest(path)).free // 1024
-            return f"The disk of {path} is full ({free} KiB free), or a quota is reached. Free some space."
+            return Message(
+                "The disk of %(path)s is full (%(free)s KiB free), or a quota is reached. Free some space.",
+                path=path,
+                free=str(free),
+            )
         case errno.EACCES | errno.EPERM:
             return _explain_owner(path)
         case errno.EEXIST | errno.ENOTDIR:
-            return f"{path} is not a folder. Set DATA_DIR to another path."
+            return Message("%(path)s is not a folder. Set DATA_DIR to another path.", path=path)
         case _:
-            return f"{path} cannot be used: {error.strerror}. Set DATA_DIR to another path."
+            return Message(
+                "%(path)s cannot be used: %(reason)s. Set DATA_DIR to another path.", path=path, reason=error.strerror
+            )
 
 
 def _explain_owner(path: Path) -> str:
@@ -61,12 +69,37 @@ def _explain_owner(path: Path) -> str:
     folder = place if place.is_dir() else place.parent
     owner, user = user_name(place.stat().st_uid), user_name(os.geteuid())
     if owner == user:
-        return f"{place} belongs to {user}, who may not write to it. Run `chmod -R u+rwX {folder}`."
-    problem = f"{place} belongs to {owner}, but this process runs as {user}."
+        return Message(
+            "%(place)s belongs to %(user)s, who may not write to it. Run `chmod -R u+rwX %(folder)s`.",
+            place=place,
+            user=user,
+            folder=folder,
+        )
+    problem = Message(
+        "%(place)s belongs to %(owner)s, but this process runs as %(user)s.", place=place, owner=owner, user=user
+    )
     if place != path:  # the folder does not exist, or is hidden; those above it may belong to the system
-        return f"{problem} Run `install -d -o {user} {path}` as {owner}, or set DATA_DIR to another folder."
-    alternative = "" if owner == "root" else f", or run this command as {owner}"
-    return f"{problem} Change the owner with `chown -R {user} {folder}`{alternative}."
+        return Message(
+            "%(problem)s Run `install -d -o %(user)s %(path)s` as %(owner)s, or set DATA_DIR to another folder.",
+            problem=problem,
+            user=user,
+            path=path,
+            owner=owner,
+        )
+    if owner == "root":
+        return Message(
+            "%(problem)s Change the owner with `chown -R %(user)s %(folder)s`.",
+            problem=problem,
+            user=user,
+            folder=folder,
+        )
+    return Message(
+        "%(problem)s Change the owner with `chown -R %(user)s %(folder)s`, or run this command as %(owner)s.",
+        problem=problem,
+        user=user,
+        folder=folder,
+        owner=owner,
+    )
 
 
 def _nearest(path: Path) -> Path:

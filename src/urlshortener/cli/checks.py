@@ -11,6 +11,7 @@ from urlshortener.bootstrap import backends
 from urlshortener.cli.reconcile import find_gaps
 from urlshortener.events.spool import diagnostics as spool_diagnostics
 from urlshortener.findings import Finding, error, note, ok
+from urlshortener.messages import Message
 from urlshortener.settings import Settings, find_misspelled
 
 if TYPE_CHECKING:
@@ -25,7 +26,11 @@ _NEARLY_FULL = 0.9
 async def check_names(_: Settings) -> list[Finding]:
     """Report environment variables that look like misspelled settings."""
     return [
-        note(name, "is not a setting, but looks like one", f"If you meant {meant}, rename it.")
+        note(
+            name,
+            Message("is not a setting, but looks like one"),
+            Message("If you meant %(meant)s, rename it.", meant=meant),
+        )
         for name, meant in find_misspelled(os.environ).items()
     ]
 
@@ -33,7 +38,7 @@ async def check_names(_: Settings) -> list[Finding]:
 async def check_links(settings: Settings) -> list[Finding]:
     """Check the hosts in LINKS_URL and LINKS_READ_URL."""
     if settings.links_url.scheme == "sqlite":
-        return [_check_file("links", settings.links_url.path), *await _check_sqlite_schema(settings)]
+        return [_check_file(Message("links"), settings.links_url.path), *await _check_sqlite_schema(settings)]
     hosts, read_hosts, expected_schema = await backends.inspect_databases(settings)
     primaries = [host for host in hosts if not host.away and not host.is_replica]
     findings = []
@@ -41,32 +46,50 @@ async def check_links(settings: Settings) -> list[Finding]:
         subject = f"PostgreSQL {host.host}"
         if host.away:
             level = note if primaries else error
-            findings.append(level(subject, f"does not answer: {host.away}", "Start it, or correct LINKS_URL."))
+            findings.append(level(subject, _no_answer(host.away), Message("Start it, or correct LINKS_URL.")))
         elif host.is_replica:
-            findings.append(ok(subject, "replica"))
+            findings.append(ok(subject, Message("replica")))
         else:
             findings += _check_primary(subject, host, expected_schema)
     if not primaries:
-        description = "no host in LINKS_URL is a primary: cached links redirect, but links cannot be created or changed"
-        findings.append(error("PostgreSQL", description, "Start the primary, or wait until the failover is complete."))
+        description = Message(
+            "no host in LINKS_URL is a primary: cached links redirect, but links cannot be created or changed"
+        )
+        advice = Message("Start the primary, or wait until the failover is complete.")
+        findings.append(error("PostgreSQL", description, advice))
     return findings + [_check_read_host(host) for host in read_hosts]
 
 
+def _no_answer(reason: str) -> Message:
+    return Message("does not answer: %(reason)s", reason=reason)
+
+
 def _check_primary(subject: str, host: "DatabaseHost", expected_schema: str) -> list[Finding]:
-    findings = [ok(subject, f"primary, {host.replicas} replicas connected, schema {host.schema or 'missing'}")]
+    schema = host.schema or Message("missing")
+    description = Message(
+        "primary, %(replicas)s replicas connected, schema %(schema)s", replicas=host.replicas, schema=schema
+    )
+    findings = [ok(subject, description)]
     if host.schema is None:
-        findings.append(error(subject, "the tables are missing", "Run `urlshortener migrate`."))
+        findings.append(error(subject, Message("the tables are missing"), Message("Run `urlshortener migrate`.")))
     elif host.schema < expected_schema:
-        description = f"the schema has version {host.schema}, but this release needs {expected_schema}"
-        findings.append(error(subject, description, "Run `urlshortener migrate`."))
+        description = Message(
+            "the schema has version %(schema)s, but this release needs %(expected)s",
+            schema=host.schema,
+            expected=expected_schema,
+        )
+        findings.append(error(subject, description, Message("Run `urlshortener migrate`.")))
     elif host.schema > expected_schema:
         findings.append(_newer_schema(subject, host.schema, expected_schema))
     if host.is_synchronous and not host.replicas:
-        description = "commits wait for a standby, but none is connected: every write times out"
-        findings.append(error(subject, description, "Start a standby. Rebuild it if it has diverged."))
+        description = Message("commits wait for a standby, but none is connected: every write times out")
+        findings.append(error(subject, description, Message("Start a standby. Rebuild it if it has diverged.")))
     if host.connections >= _NEARLY_FULL * host.max_connections:
-        description = f"{host.connections} of {host.max_connections} connections are in use"
-        findings.append(error(subject, description, "Close idle connections, raise max_connections, or use a pooler."))
+        description = Message(
+            "%(connections)s of %(max)s connections are in use", connections=host.connections, max=host.max_connections
+        )
+        advice = Message("Close idle connections, raise max_connections, or use a pooler.")
+        findings.append(error(subject, description, advice))
     return findings
 
 
@@ -75,98 +98,128 @@ async def _check_sqlite_schema(settings: Settings) -> list[Finding]:
     if schema is None or schema == expected_schema:
         return []
     if schema > expected_schema:
-        return [_newer_schema("links", schema, expected_schema)]
-    description = f"the schema has version {schema}, but this release needs {expected_schema}"
-    return [note("links", description, "`urlshortener run` upgrades it at the next start.")]
+        return [_newer_schema(Message("links"), schema, expected_schema)]
+    description = Message(
+        "the schema has version %(schema)s, but this release needs %(expected)s",
+        schema=schema,
+        expected=expected_schema,
+    )
+    return [note(Message("links"), description, Message("`urlshortener run` upgrades it at the next start."))]
 
 
 def _newer_schema(subject: str, schema: str, expected_schema: str) -> Finding:
-    description = f"the schema has version {schema}, which is newer than that of this release ({expected_schema})"
-    return note(subject, description, "This is normal after a rollback. Otherwise, install the newer release.")
+    description = Message(
+        "the schema has version %(schema)s, which is newer than that of this release (%(expected)s)",
+        schema=schema,
+        expected=expected_schema,
+    )
+    return note(subject, description, Message("This is normal after a rollback. Otherwise, install the newer release."))
 
 
 def _check_read_host(host: "DatabaseHost") -> Finding:
-    subject = f"PostgreSQL {host.host} (reads)"
+    subject = Message("PostgreSQL %(host)s (reads)", host=host.host)
     if host.away:
-        return note(subject, f"does not answer: {host.away}", "Start it. Until then the primary serves reads.")
+        return note(subject, _no_answer(host.away), Message("Start it. Until then the primary serves reads."))
     if host.is_replica and not host.is_receiving:
-        return error(subject, "replica without a connection to its primary: its data is old", "See its log.")
-    return ok(subject, "replica, connected to its primary" if host.is_replica else "primary")
+        description = Message("replica without a connection to its primary: its data is old")
+        return error(subject, description, Message("See its log."))
+    return ok(subject, Message("replica, connected to its primary") if host.is_replica else Message("primary"))
 
 
 async def check_events(settings: Settings) -> list[Finding]:
     """Check the hosts in EVENTS_URL, and the queue."""
     if settings.events_url.scheme == "in-process":
-        return [ok("events", "read directly from the spool, without a broker")]
+        return [ok(Message("events"), Message("read directly from the spool, without a broker"))]
     hosts = await backends.inspect_brokers(settings)
     working = [host for host in hosts if not host.away and not host.difference]
     findings = []
     for host in hosts:
         subject = f"RabbitMQ {host.host}"
         if host.difference:
-            advice = "Drain and delete the exchange or queue, so that it is created again, or choose another name."
-            findings.append(
-                error(subject, f"an exchange or queue exists with different properties: {host.difference}", advice)
+            advice = Message(
+                "Drain and delete the exchange or queue, so that it is created again, or choose another name."
             )
+            description = Message(
+                "an exchange or queue exists with different properties: %(difference)s", difference=host.difference
+            )
+            findings.append(error(subject, description, advice))
         elif host.away:
             level = note if working else error
-            findings.append(level(subject, f"does not answer: {host.away}", "Start it, or correct EVENTS_URL."))
+            findings.append(level(subject, _no_answer(host.away), Message("Start it, or correct EVENTS_URL.")))
         elif host.is_blocked:
-            description = "accepts no messages because of a memory or disk alarm; events wait in the spools"
-            advice = "Free memory or disk space. `rabbitmq-diagnostics alarms` shows which is needed."
+            description = Message("accepts no messages because of a memory or disk alarm; events wait in the spools")
+            advice = Message("Free memory or disk space. `rabbitmq-diagnostics alarms` shows which is needed.")
             findings.append(error(subject, description, advice))
         else:
-            findings.append(ok(subject, "answers; the exchange and the queues exist"))
+            findings.append(ok(subject, Message("answers; the exchange and the queues exist")))
     return findings + [finding for host in working[:1] for finding in _check_queue(settings.events_queue, host)]
 
 
 def _check_queue(name: str, host: "BrokerHost") -> list[Finding]:
-    subject = f"queue {name}"
-    size = f"{host.messages} messages, {host.consumers} consumers"
+    subject = Message("queue %(name)s", name=name)
+    size = Message("%(messages)s messages, %(consumers)s consumers", messages=host.messages, consumers=host.consumers)
     if not host.consumers:
-        advice = (
+        advice = Message(
             "Start analytics-service. If it is running, its log says why it does not consume: "
             "`counting_paused` means that Redis does not accept writes."
         )
-        findings = [error(subject, f"{size}: nothing is counted", advice)]
+        findings = [error(subject, Message("%(size)s: nothing is counted", size=size), advice)]
     elif host.messages > _MANY_MESSAGES:
-        advice = "If the number is decreasing, wait. Otherwise, add replicas of analytics-service."
-        findings = [error(subject, f"{size}: counts are delayed", advice)]
+        advice = Message("If the number is decreasing, wait. Otherwise, add replicas of analytics-service.")
+        findings = [error(subject, Message("%(size)s: counts are delayed", size=size), advice)]
     else:
         findings = [ok(subject, size)]
     if host.dead_letters:
-        findings.append(_dead_letters(f"queue {name}.dead", host.dead_letters))
+        findings.append(_dead_letters(Message("queue %(name)s", name=name + ".dead"), host.dead_letters))
     return findings
 
 
 def _dead_letters(subject: str, count: int) -> Finding:
-    advice = (
-        "`urlshortener dead-letters show` shows the reasons. `urlshortener dead-letters replay` republishes those that "
-        "this version can read."
+    advice = Message(
+        "`urlshortener dead-letters show` shows the reasons. `urlshortener dead-letters replay` "
+        "republishes those that this version can read."
     )
-    return error(subject, f"{count} dead letters: messages that are not valid events and were not counted", advice)
+    description = Message(
+        "%(count)s dead letters: messages that are not valid events and were not counted", count=count
+    )
+    return error(subject, description, advice)
 
 
 async def check_spool(settings: Settings) -> list[Finding]:
     """Check the spool on this machine."""
     spool = await asyncio.to_thread(spool_diagnostics.inspect, settings.spool_dir)
-    subject = f"spool {settings.spool_dir}"
+    subject = Message("spool %(folder)s", folder=settings.spool_dir)
     if not spool.exists:
-        return [note(subject, "does not exist on this machine", "Run this command where shortener-service runs.")]
-    age = f"; the oldest file was last written {spool.oldest_seconds:.0f} s ago" if spool.bytes else ""
-    findings = [ok(subject, f"{spool.bytes} bytes in {spool.epochs} epochs{age}")]
+        advice = Message("Run this command where shortener-service runs.")
+        return [note(subject, Message("does not exist on this machine"), advice)]
+    age = (
+        Message("; the oldest file was last written %(seconds)s s ago", seconds=round(spool.oldest_seconds))
+        if spool.bytes
+        else ""
+    )
+    description = Message(
+        "%(bytes)s bytes in %(epochs)s epochs%(age)s", bytes=spool.bytes, epochs=spool.epochs, age=age
+    )
+    findings = [ok(subject, description)]
     if spool.bytes > _NEARLY_FULL * settings.spool_max_bytes or spool.free_bytes < settings.spool_max_bytes // 100:
-        size = f"{spool.bytes} of {settings.spool_max_bytes} bytes used, {spool.free_bytes} bytes free on the volume"
-        description = f"is nearly full ({size}): new events will soon be lost"
-        advice = "Restore the broker, or enlarge the volume and SPOOL_MAX_BYTES."
+        size = Message(
+            "%(bytes)s of %(max)s bytes used, %(free)s bytes free on the volume",
+            bytes=spool.bytes,
+            max=settings.spool_max_bytes,
+            free=spool.free_bytes,
+        )
+        description = Message("is nearly full (%(size)s): new events will soon be lost", size=size)
+        advice = Message("Restore the broker, or enlarge the volume and SPOOL_MAX_BYTES.")
         findings.append(error(subject, description, advice))
     if spool.unadopted:
-        description = f"contains unsent events of stopped processes ({spool.unadopted})"
-        advice = "Start shortener-service with this SPOOL_DIR. It sends these events."
+        description = Message("contains unsent events of stopped processes (%(count)s)", count=spool.unadopted)
+        advice = Message("Start shortener-service with this SPOOL_DIR. It sends these events.")
         findings.append(error(subject, description, advice))
     if spool.quarantined:
-        description = f"{spool.quarantined} files are in quarantine because they are damaged or older than a week"
-        advice = "See SPOOL_DIR/quarantine, and the section 'Counts that are missing' in docs/operations.md."
+        description = Message(
+            "%(count)s files are in quarantine because they are damaged or older than a week", count=spool.quarantined
+        )
+        advice = Message("See SPOOL_DIR/quarantine, and the section 'Counts that are missing' in docs/operations.md.")
         findings.append(error(subject, description, advice))
     if spool.dead_letters:
         findings.append(_dead_letters(subject, spool.dead_letters))
@@ -176,15 +229,16 @@ async def check_spool(settings: Settings) -> list[Finding]:
 async def check_analytics(settings: Settings) -> list[Finding]:
     """Check the hosts in STATS_URL."""
     if settings.stats_url.scheme == "sqlite":
-        return [_check_file("analytics", settings.stats_url.path)]
+        return [_check_file(Message("analytics"), settings.stats_url.path)]
     hosts, sentinels = await backends.inspect_redis(settings)
     findings = _check_sentinels(sentinels)
     masters = [host for host in hosts if host.role == "master"]
     for host in hosts:
         findings += _check_redis(host, has_master=bool(masters), has_sentinels=bool(sentinels))
     if not masters:
-        description = "no master answers: nothing is counted, and events wait in the queue"
-        findings.append(error("Redis", description, "Start it. With Sentinel, wait until the failover is complete."))
+        description = Message("no master answers: nothing is counted, and events wait in the queue")
+        advice = Message("Start it. With Sentinel, wait until the failover is complete.")
+        findings.append(error("Redis", description, advice))
     return findings
 
 
@@ -193,18 +247,20 @@ def _check_sentinels(sentinels: Sequence["SentinelHost"]) -> list[Finding]:
     for sentinel in sentinels:
         subject = f"Sentinel {sentinel.host}"
         if sentinel.away:
-            advice = "Start it. A failover needs a majority of the Sentinels."
-            findings.append(note(subject, f"does not answer: {sentinel.away}", advice))
+            advice = Message("Start it. A failover needs a majority of the Sentinels.")
+            findings.append(note(subject, _no_answer(sentinel.away), advice))
         elif sentinel.master is None:
-            findings.append(error(subject, "does not know the master in STATS_URL", "Correct its name in STATS_URL."))
+            description = Message("does not know the master in STATS_URL")
+            findings.append(error(subject, description, Message("Correct its name in STATS_URL.")))
         else:
-            findings.append(ok(subject, f"reports {sentinel.master[0]}:{sentinel.master[1]} as the master"))
+            description = Message("reports %(host)s as the master", host=":".join(map(str, sentinel.master)))
+            findings.append(ok(subject, description))
     if len({sentinel.master for sentinel in sentinels if sentinel.master}) > 1:
-        advice = "Wait until the failover is complete. If they still disagree, restart the one that differs."
-        findings.append(error("Sentinels", "report different masters", advice))
+        advice = Message("Wait until the failover is complete. If they still disagree, restart the one that differs.")
+        findings.append(error(Message("Sentinels"), Message("report different masters"), advice))
     if sentinels and 2 * sum(not sentinel.away for sentinel in sentinels) <= len(sentinels):
-        description = "at least half do not answer: a failed master would not be replaced"
-        findings.append(error("Sentinels", description, "Start them."))
+        description = Message("at least half do not answer: a failed master would not be replaced")
+        findings.append(error(Message("Sentinels"), description, Message("Start them.")))
     return findings
 
 
@@ -212,27 +268,34 @@ def _check_redis(host: "RedisHost", *, has_master: bool, has_sentinels: bool) ->
     subject = f"Redis {host.host}"
     if host.away:
         level = note if has_master else error
-        return [level(subject, f"does not answer: {host.away}", "Start it, or correct STATS_URL.")]
+        return [level(subject, _no_answer(host.away), Message("Start it, or correct STATS_URL."))]
     if host.role != "master":
         if host.link_to_master != "up":
-            advice = "See its log, and check which master it is configured for."
-            return [error(subject, "replica without a connection to its master", advice)]
-        return [ok(subject, "replica, connected to its master")]
-    findings = [ok(subject, f"master, {host.replicas} replicas connected, {host.used_bytes} bytes")]
+            advice = Message("See its log, and check which master it is configured for.")
+            return [error(subject, Message("replica without a connection to its master"), advice)]
+        return [ok(subject, Message("replica, connected to its master"))]
+    description = Message(
+        "master, %(replicas)s replicas connected, %(bytes)s bytes", replicas=host.replicas, bytes=host.used_bytes
+    )
+    findings = [ok(subject, description)]
     if host.policy not in ("noeviction", ""):
-        description = f"may evict counts: its maxmemory-policy is {host.policy}"
-        advice = "Run CONFIG SET maxmemory-policy noeviction, and change its configuration file."
+        description = Message("may evict counts: its maxmemory-policy is %(policy)s", policy=host.policy)
+        advice = Message("Run CONFIG SET maxmemory-policy noeviction, and change its configuration file.")
         findings.append(error(subject, description, advice))
     if host.max_bytes and host.used_bytes > _NEARLY_FULL * host.max_bytes:
-        description = f"uses {host.used_bytes} of {host.max_bytes} bytes: if it is full, nothing is counted"
-        findings.append(error(subject, description, "Raise maxmemory."))
+        description = Message(
+            "uses %(bytes)s of %(max)s bytes: if it is full, nothing is counted",
+            bytes=host.used_bytes,
+            max=host.max_bytes,
+        )
+        findings.append(error(subject, description, Message("Raise maxmemory.")))
     if not host.has_append_only_file:
-        description = "has no append-only file: a crash would lose counts permanently"
-        advice = "Run CONFIG SET appendonly yes, and change its configuration file."
+        description = Message("has no append-only file: a crash would lose counts permanently")
+        advice = Message("Run CONFIG SET appendonly yes, and change its configuration file.")
         findings.append(error(subject, description, advice))
     if has_sentinels and not host.replicas:
-        description = "has no replica: events stay in the queue until a replica has their counts"
-        findings.append(error(subject, description, "Start a replica, or use redis:// for a single Redis."))
+        description = Message("has no replica: events stay in the queue until a replica has their counts")
+        findings.append(error(subject, description, Message("Start a replica, or use redis:// for a single Redis.")))
     return findings
 
 
@@ -243,16 +306,20 @@ async def check_reconciliation(settings: Settings) -> list[Finding]:
 
 def describe_gaps(gaps: Sequence[Gap]) -> list[Finding]:
     """Report how many accesses were recorded but not counted."""
-    subject = "reconciliation"
+    subject = Message("reconciliation")
     missing = sum(gap.missing for gap in gaps)
     if not missing:
-        return [ok(subject, "every access that was recorded more than a minute ago is counted")]
-    advice = "`urlshortener reconcile` shows where and when they were recorded. docs/operations.md explains what to do."
-    return [error(subject, f"{missing} accesses that were recorded more than a minute ago are not counted", advice)]
+        return [ok(subject, Message("every access that was recorded more than a minute ago is counted"))]
+    advice = Message(
+        "`urlshortener reconcile` shows where and when they were recorded. docs/operations.md explains what to do."
+    )
+    description = Message("%(count)s accesses that were recorded more than a minute ago are not counted", count=missing)
+    return [error(subject, description, advice)]
 
 
 def _check_file(subject: str, path: str) -> Finding:
     file = Path(path)
     if not file.exists():
-        return note(subject, f"{file} does not exist yet", "`urlshortener run` creates it.")
-    return ok(subject, f"{file}, {file.stat().st_size} bytes")
+        description = Message("%(file)s does not exist yet", file=file)
+        return note(subject, description, Message("`urlshortener run` creates it."))
+    return ok(subject, Message("%(file)s, %(bytes)s bytes", file=file, bytes=file.stat().st_size))

@@ -17,6 +17,7 @@ from urlshortener.cli import checks, machine_checks, public_url_check
 from urlshortener.cli.explain_count import explain_count
 from urlshortener.errors import ConfigError, Unavailable
 from urlshortener.findings import Finding, Level, error
+from urlshortener.messages import Message
 from urlshortener.settings import Settings
 
 _MAX_SECONDS = 15.0
@@ -25,15 +26,15 @@ _MAX_SECONDS_ON_PAGE = 5.0
 Check = Callable[[Settings], Awaitable[list[Finding]]]
 
 _CHECKS: Mapping[str, Check] = {
-    "settings": checks.check_names,
-    "disk": machine_checks.check_disk,
-    "clock": machine_checks.check_clock,
+    Message("settings"): checks.check_names,
+    Message("disk"): machine_checks.check_disk,
+    Message("clock"): machine_checks.check_clock,
     "PUBLIC_URL": public_url_check.check_public_url,
-    "links": checks.check_links,
-    "events": checks.check_events,
-    "spool": checks.check_spool,
-    "analytics": checks.check_analytics,
-    "reconciliation": checks.check_reconciliation,
+    Message("links"): checks.check_links,
+    Message("events"): checks.check_events,
+    Message("spool"): checks.check_spool,
+    Message("analytics"): checks.check_analytics,
+    Message("reconciliation"): checks.check_reconciliation,
 }
 
 
@@ -69,7 +70,7 @@ async def examine_running(settings: Settings, command: str, analytics: Analytics
         del selected["spool"]  # only machines with shortener-service have a spool
     return [
         *await _in_thread(_run_checks(selected, settings, _MAX_SECONDS_ON_PAGE)),
-        *await _run_checks({"reconciliation": check_reconciliation}, settings, _MAX_SECONDS_ON_PAGE),
+        *await _run_checks({Message("reconciliation"): check_reconciliation}, settings, _MAX_SECONDS_ON_PAGE),
     ]
 
 
@@ -104,8 +105,9 @@ async def _limited(subject: str, check: Awaitable[list[Finding]], max_seconds: f
         async with asyncio.timeout(max_seconds):
             return await check
     except ConfigError as problem:
-        return [error(subject, str(problem))]
+        return [error(subject, problem.message)]
     except Unavailable as problem:
-        return [error(subject, problem.detail, "See the findings about the servers above.")]
+        return [error(subject, problem.message, Message("See the findings about the servers above."))]
     except (OSError, TimeoutError) as problem:
-        return [error(subject, f"the check failed ({type(problem).__name__})", "Try again, and check this machine.")]
+        description = Message("the check failed (%(reason)s)", reason=type(problem).__name__)
+        return [error(subject, description, Message("Try again, and check this machine."))]

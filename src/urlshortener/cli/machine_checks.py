@@ -8,6 +8,7 @@ from pathlib import Path
 from urlshortener.bootstrap import folder_checks
 from urlshortener.errors import ConfigError
 from urlshortener.findings import Finding, error, note, ok
+from urlshortener.messages import Message
 from urlshortener.settings import Settings
 
 _MIN_FREE_BYTES = 512 * 1024 * 1024
@@ -31,28 +32,33 @@ def _check_folders(settings: Settings) -> list[Finding]:
 
 
 def _check_folder(folder: Path, min_free_bytes: int) -> Finding:
-    subject = f"folder {folder}"
+    subject = Message("folder %(folder)s", folder=folder)
     try:
         folder_checks.try_to_write(folder)
     except ConfigError as problem:
-        return error(subject, str(problem))
+        return error(subject, problem.message)
     free = shutil.disk_usage(folder).free
     if free < min_free_bytes:
-        advice = "Free some space, or enlarge the disk. When it is full, links cannot be created, and clicks are lost."
-        return error(subject, f"only {free // 2**20} MiB are free", advice)
-    return ok(subject, f"writable, {free // 2**20} MiB free")
+        advice = Message(
+            "Free some space, or enlarge the disk. When it is full, links cannot be created, and clicks are lost."
+        )
+        return error(subject, Message("only %(free)s MiB are free", free=free // 2**20), advice)
+    return ok(subject, Message("writable, %(free)s MiB free", free=free // 2**20))
 
 
 async def check_clock(_: Settings) -> list[Finding]:
     """Check whether the kernel considers its clock synchronised, which an NTP client tells it."""
     match _clock_state():
         case None | -1:
-            return [note("clock", "this system does not tell whether it is synchronised")]
+            return [note(Message("clock"), Message("this system does not tell whether it is synchronised"))]
         case state if state == _TIME_ERROR:
-            advice = "Install an NTP client, such as Debian's package systemd-timesyncd. `timedatectl` shows its state."
-            return [note("clock", "not synchronised: links may expire, and clicks be dated, at the wrong time", advice)]
+            advice = Message(
+                "Install an NTP client, such as Debian's package systemd-timesyncd. `timedatectl` shows its state."
+            )
+            description = Message("not synchronised: links may expire, and clicks be dated, at the wrong time")
+            return [note(Message("clock"), description, advice)]
         case _:
-            return [ok("clock", "synchronised")]
+            return [ok(Message("clock"), Message("synchronised"))]
 
 
 def _clock_state() -> int | None:

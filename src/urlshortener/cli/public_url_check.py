@@ -17,6 +17,7 @@ from urlshortener.errors import Unavailable
 from urlshortener.findings import Finding, error, note, ok
 from urlshortener.links.link import Link
 from urlshortener.links.selection import ACTIVE, LinkFilter
+from urlshortener.messages import Message
 from urlshortener.settings import Settings
 
 _MAX_SECONDS = 3.0  # shorter than the time limit for a check on the "Health" page
@@ -37,7 +38,7 @@ async def check_public_url(settings: Settings) -> list[Finding]:
     """Check that PUBLIC_URL leads to this service, and that its certificate remains valid."""
     url = settings.public_url
     if not url:
-        return [ok("PUBLIC_URL", "not set: short URLs begin with the scheme and host of the request")]
+        return [ok("PUBLIC_URL", Message("not set: short URLs begin with the scheme and host of the request"))]
     subject = f"PUBLIC_URL {url}"
     link = await _newest_link(settings)
     try:
@@ -79,7 +80,7 @@ async def _get(url: str, path: str) -> _Answer:
     head, _, body = data.decode(errors="replace").partition("\r\n\r\n")
     status = re.match(r"HTTP/1\.\d (\d{3})\b", head)
     if status is None:
-        raise ValueError("the answer is not HTTP")
+        raise ValueError(Message("the answer is not HTTP"))
     date = re.search(r"^date: *(.+?)\s*$", head, re.I | re.M)
     end = datetime.fromtimestamp(ssl.cert_time_to_seconds(certificate["notAfter"]), UTC) if certificate else None
     return _Answer(int(status[1]), html.unescape(body), _parse_date(date[1]) if date else None, end)
@@ -92,41 +93,56 @@ def _parse_date(text: str) -> datetime | None:
 
 
 def _explain_failure(subject: str, problem: Exception, *, in_cluster: bool) -> Finding:
+    reason: str
     match problem:
         case socket.gaierror():
-            return error(subject, "its host name has no address", "Create a DNS record that leads to this machine.")
+            advice = Message("Create a DNS record that leads to this machine.")
+            return error(subject, Message("its host name has no address"), advice)
         case ssl.SSLCertVerificationError():
-            advice = "Renew it. If that fails, the log of the proxy or of certbot has the reason."
-            return error(subject, f"its certificate is not valid: {problem.verify_message}", advice)
+            advice = Message("Renew it. If that fails, the log of the proxy or of certbot has the reason.")
+            description = Message("its certificate is not valid: %(reason)s", reason=problem.verify_message)
+            return error(subject, description, advice)
         case TimeoutError():
-            reason = f"no answer within {_MAX_SECONDS:.0f} s"
+            reason = Message("no answer within %(seconds)s s", seconds=round(_MAX_SECONDS))
+        case ValueError(args=[Message() as message]):
+            reason = message
         case _:
             reason = str(problem)
     if in_cluster:  # where network policies usually forbid this connection
-        return note(subject, f"cannot be checked from here: {reason}")
-    advice = "Start the proxy, and open its port in the firewall. Some machines cannot reach their own public address."
-    return error(subject, f"does not answer: {reason}", advice)
+        return note(subject, Message("cannot be checked from here: %(reason)s", reason=reason))
+    advice = Message(
+        "Start the proxy, and open its port in the firewall. Some machines cannot reach their own public address."
+    )
+    return error(subject, Message("does not answer: %(reason)s", reason=reason), advice)
 
 
 def _compare(subject: str, answer: _Answer, link: Link | None) -> Finding:
     if answer.status in (502, 504):
-        advice = "Start the service, or correct its address in the configuration of the proxy."
-        return error(subject, f"the proxy does not reach the service (status {answer.status})", advice)
+        advice = Message("Start the service, or correct its address in the configuration of the proxy.")
+        description = Message("the proxy does not reach the service (status %(status)s)", status=answer.status)
+        return error(subject, description, advice)
     if link is None:
-        return note(subject, f"answers with status {answer.status}", "Create a link, and try again.")
+        description = Message("answers with status %(status)s", status=answer.status)
+        return note(subject, description, Message("Create a link, and try again."))
     if answer.status != 200 or link.target not in answer.text:
-        description = f"does not lead to this service: the link {link.code} is unknown there (status {answer.status})"
-        return error(subject, description, "Correct PUBLIC_URL, its DNS record, or the configuration of the proxy.")
-    return ok(subject, "leads to this service")
+        description = Message(
+            "does not lead to this service: the link %(code)s is unknown there (status %(status)s)",
+            code=link.code,
+            status=answer.status,
+        )
+        advice = Message("Correct PUBLIC_URL, its DNS record, or the configuration of the proxy.")
+        return error(subject, description, advice)
+    return ok(subject, Message("leads to this service"))
 
 
 def _check_certificate(subject: str, answer: _Answer) -> list[Finding]:
     if answer.certificate_end is None:
         return []
     days = (answer.certificate_end - utc_now()).days
-    description = f"its certificate ends in {days} days"
+    description = Message("its certificate ends in %(days)s days", days=days)
     if days < _MIN_CERTIFICATE_DAYS:
-        return [error(subject, description, "Renew it. The log of the proxy or of certbot says why that has failed.")]
+        advice = Message("Renew it. The log of the proxy or of certbot says why that has failed.")
+        return [error(subject, description, advice)]
     return [ok(subject, description)]
 
 
@@ -134,5 +150,7 @@ def _check_date(subject: str, answer: _Answer) -> list[Finding]:
     """Compare the clocks. This finds nothing if the proxy runs on this machine, because it has the same clock."""
     if answer.date is None or (seconds := abs((answer.date - utc_now()).total_seconds())) < _MAX_CLOCK_SECONDS:
         return []
-    description = f"the clock there differs from the clock of this machine by {seconds:.0f} s"
-    return [error(subject, description, "Correct the clock that is wrong.")]
+    description = Message(
+        "the clock there differs from the clock of this machine by %(seconds)s s", seconds=round(seconds)
+    )
+    return [error(subject, description, Message("Correct the clock that is wrong."))]

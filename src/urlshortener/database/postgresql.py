@@ -49,6 +49,7 @@ from urlshortener.database.schema import HAS_TAGS, UtcTime, links, searched_text
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
+from urlshortener.messages import Message
 from urlshortener.telemetry import (
     DATABASE_CONNECTIONS_MAX,
     DATABASE_CONNECTIONS_USED,
@@ -123,7 +124,9 @@ async def migrate(servers: Servers) -> MigrationOutcome:
             except _Retry as error:
                 retry_seconds = MIGRATE_SECONDS if error.reason == "table locked" else FIND_PRIMARY_SECONDS
                 if clock() > started_at + retry_seconds:
-                    raise StoreUnavailable(f"The links database cannot be used: {error.reason}.") from error
+                    raise StoreUnavailable(
+                        Message("The links database cannot be used: %(reason)s.", reason=error.reason)
+                    ) from error
             await asyncio.sleep(MIGRATE_PAUSE_SECONDS)
     finally:
         await pool.close()
@@ -214,7 +217,7 @@ class PostgresqlDatabase:
         return [item(*row) for row in rows]
 
     async def write(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
-        error = OutcomeUnknown("The links database did not answer in time: the outcome is unknown.")
+        error = OutcomeUnknown(Message("The links database did not answer in time: the outcome is unknown."))
         writing = _with_retries(self._writers, work, WRITE_SECONDS, FIND_PRIMARY_SECONDS)
         return await self._tasks.run(writing, timeout_seconds=WRITE_ANSWER_SECONDS, timeout_error=error)
 
@@ -223,7 +226,9 @@ class PostgresqlDatabase:
         try:
             return await pool.attempt(work, LONG_TRANSACTION_SECONDS)
         except _Retry as error:
-            raise StoreUnavailable(f"The links database cannot be used: {error.reason}.") from error
+            raise StoreUnavailable(
+                Message("The links database cannot be used: %(reason)s.", reason=error.reason)
+            ) from error
         finally:
             await pool.close()
 
@@ -239,7 +244,7 @@ class PostgresqlDatabase:
     async def _read(
         self, pool: "_Pool", work: Callable[[AsyncConnection], Awaitable[T]], seconds: float = READ_SECONDS
     ) -> T:
-        error = StoreUnavailable("The links database did not answer in time.")
+        error = StoreUnavailable(Message("The links database did not answer in time."))
         reading = _with_retries(pool, work, seconds, READ_SECONDS)
         return await self._tasks.run(reading, timeout_seconds=seconds, timeout_error=error)
 
@@ -320,7 +325,7 @@ async def _with_retries(
         except _Retry as error:
             delay_seconds = backoff.next_seconds()
             if clock() + delay_seconds >= give_up_at:
-                raise StoreUnavailable("The links database cannot be reached.") from error
+                raise StoreUnavailable(Message("The links database cannot be reached.")) from error
             DATABASE_RETRIES.labels(error.reason).inc()
         await asyncio.sleep(delay_seconds)
 
@@ -415,7 +420,7 @@ class _Pool:
             self._unconfirmed.discard(driver)
             await connection.commit()
             if driver in self._unconfirmed:
-                raise OutcomeUnknown("The standby did not confirm: the outcome is unknown.")
+                raise OutcomeUnknown(Message("The standby did not confirm: the outcome is unknown."))
             return result
         except DRIVER_ERRORS as error:
             self._raise_translated(error, driver, generation, is_committing)
@@ -428,7 +433,7 @@ class _Pool:
         try:
             connection = await self._engine.connect()
         except PoolTimeout as error:
-            raise StoreUnavailable("The links database is too busy.") from error
+            raise StoreUnavailable(Message("The links database is too busy.")) from error
         except (NoServer, *DRIVER_ERRORS) as error:
             raise _Retry("unreachable") from error
         driver = (await connection.get_raw_connection()).driver_connection
@@ -442,14 +447,16 @@ class _Pool:
             self._drop_generation(generation)
             driver.terminate()
             if is_committing:
-                raise OutcomeUnknown("The connection was lost during a commit: the outcome is unknown.") from error
+                raise OutcomeUnknown(
+                    Message("The connection was lost during a commit: the outcome is unknown.")
+                ) from error
             raise _Retry("moved" if state in _MOVED else "connection lost") from error
         if state in _CONFLICT:
             raise _Retry("deadlock") from error
         if state.startswith(_REFUSED_CLASSES):
             raise RowRefused from error
         LOG.error("database_refused", extra={"sqlstate": state or "none"})
-        raise StoreUnavailable("The links database answered with an unexpected error.") from error
+        raise StoreUnavailable(Message("The links database answered with an unexpected error.")) from error
 
     async def migrate(self) -> MigrationOutcome:
         connection, driver = await self._acquire()

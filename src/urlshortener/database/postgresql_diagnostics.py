@@ -6,6 +6,7 @@ from dataclasses import dataclass
 import asyncpg
 
 from urlshortener.database.postgresql_connect import Servers
+from urlshortener.messages import Message
 
 _CONNECT_SECONDS = 2.0
 _ANSWER_SECONDS = 2.0
@@ -77,13 +78,13 @@ async def _look_at(servers: Servers, host: str, port: int) -> DatabaseHost:
 
 # The first matching class is used. The driver's own messages are not shown, because they may contain internal names.
 _REASONS: tuple[tuple[type[Exception], str], ...] = (
-    (asyncpg.InvalidPasswordError, "wrong user or password"),
-    (asyncpg.InvalidAuthorizationSpecificationError, "wrong user or password"),
-    (asyncpg.InvalidCatalogNameError, "the database does not exist"),
-    (asyncpg.TooManyConnectionsError, "all its connections are in use"),
-    (asyncpg.CannotConnectNowError, "it is starting or stopping"),
-    (TimeoutError, "timeout"),
-    (ConnectionRefusedError, "connection refused"),
+    (asyncpg.InvalidPasswordError, Message("wrong user or password")),
+    (asyncpg.InvalidAuthorizationSpecificationError, Message("wrong user or password")),
+    (asyncpg.InvalidCatalogNameError, Message("the database does not exist")),
+    (asyncpg.TooManyConnectionsError, Message("all its connections are in use")),
+    (asyncpg.CannotConnectNowError, Message("it is starting or stopping")),
+    (TimeoutError, Message("timeout")),
+    (ConnectionRefusedError, Message("connection refused")),
 )
 
 

@@ -47,6 +47,7 @@ from urlshortener.database.schema import TextList, UtcTime, links
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import ConfigError, OutcomeUnknown, StoreUnavailable
+from urlshortener.messages import Message
 from urlshortener.telemetry import LOG
 
 Item = TypeVar("Item")
@@ -166,7 +167,7 @@ class SqliteDatabase:
             return [item(*row) for row in rows]
 
     async def write(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
-        error = OutcomeUnknown("The disk did not answer in time: the outcome is unknown.")
+        error = OutcomeUnknown(Message("The disk did not answer in time: the outcome is unknown."))
         return await self._tasks.run(self._write(work), timeout_seconds=WRITE_SECONDS, timeout_error=error)
 
     async def long_transaction(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
@@ -195,11 +196,11 @@ class SqliteDatabase:
         return result
 
     async def read(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
-        error = StoreUnavailable("The links database did not answer in time.")
+        error = StoreUnavailable(Message("The links database did not answer in time."))
         return await self._tasks.run(self._read(self._readers, work), timeout_seconds=READ_SECONDS, timeout_error=error)
 
     async def read_slowly(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
-        error = StoreUnavailable("The links database did not answer in time.")
+        error = StoreUnavailable(Message("The links database did not answer in time."))
         return await self._tasks.run(
             self._read(self._slow_reader, work), timeout_seconds=READ_SECONDS, timeout_error=error
         )
@@ -370,4 +371,4 @@ def _lock_at_begin(engine: AsyncEngine) -> None:
 def _unavailable(error: Exception) -> StoreUnavailable:
     reason = error.orig if isinstance(error, DBAPIError) else error
     LOG.error("database_unavailable", extra={"reason": getattr(reason, "sqlite_errorname", type(reason).__name__)})
-    return StoreUnavailable("The links database does not answer.")
+    return StoreUnavailable(Message("The links database does not answer."))

@@ -9,6 +9,7 @@ from typing import Any, Generic, TypeVar
 from opentelemetry.trace import SpanContext
 
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
+from urlshortener.messages import Message
 from urlshortener.telemetry import batch_span, current_context
 
 Item = TypeVar("Item")
@@ -101,7 +102,7 @@ class Batcher(Generic[Item, Answer]):
     def submit(self, item: Item) -> PendingItem[Item, Answer]:
         """Add an item to the next batch. Raises StoreUnavailable if too many items are waiting."""
         if len(self._waiting) >= self._max_waiting:
-            raise StoreUnavailable("Too many requests are waiting for the links database.")
+            raise StoreUnavailable(Message("Too many requests are waiting for the links database."))
         pending: PendingItem[Item, Answer] = PendingItem(item)
         self.requeue(pending)
         return pending
@@ -123,7 +124,7 @@ class Batcher(Generic[Item, Answer]):
         while self._under_way and (left := deadline - asyncio.get_running_loop().time()) > 0:
             await asyncio.wait(self._under_way, timeout=left)
         for item in self._waiting:
-            item.fail(StoreUnavailable("The service is stopping."))
+            item.fail(StoreUnavailable(Message("The service is stopping.")))
         self._waiting.clear()
         for batch in self._under_way:
             batch.cancel()
@@ -145,7 +146,7 @@ class Batcher(Generic[Item, Answer]):
                 await self._answer_all(items)
         except asyncio.CancelledError:
             for item in items:
-                item.fail(OutcomeUnknown("The service stopped before the database answered."))
+                item.fail(OutcomeUnknown(Message("The service stopped before the database answered.")))
             raise
         except Exception as error:  # the exception is passed on to the callers
             for item in items:

@@ -13,6 +13,7 @@ import msgspec
 
 from urlshortener.errors import InvalidParameter
 from urlshortener.links.repository import LinkRepository
+from urlshortener.messages import Message
 from urlshortener.telemetry import LOG
 
 MAX_KEY_LENGTH = 128
@@ -29,7 +30,7 @@ def check_key(key: str | None) -> None:
     """Raise InvalidParameter unless the key is None or has 1 to 128 printable ASCII characters."""
     if key is not None and not _KEY.fullmatch(key):
         raise InvalidParameter(
-            f"Idempotency-Key must be 1 to {MAX_KEY_LENGTH} printable characters.", "Idempotency-Key"
+            Message("Idempotency-Key must be 1 to %(max)s printable characters.", max=MAX_KEY_LENGTH), "Idempotency-Key"
         )
 
 

@@ -15,6 +15,7 @@ from urlshortener.links.cache import LISTENER_GRACE_SECONDS, CachedLink, Expirin
 from urlshortener.links.link import PURGED_TARGET, Destination, Link
 from urlshortener.links.repository import LinkRepository, StoredLink
 from urlshortener.links.selection import PageCursor
+from urlshortener.messages import Message
 
 # How long a redirect waits for a lookup if no cached link can be served. This leaves 0.3 s for everything else, so that
 # visitors get a response within a second.
@@ -362,7 +363,7 @@ def timeout_as_unavailable() -> Iterator[None]:
     try:
         yield
     except TimeoutError:
-        raise StoreUnavailable("The links database did not answer in time.") from None
+        raise StoreUnavailable(Message("The links database did not answer in time.")) from None
 
 
 def _batcher(answer_all: Callable[[Sequence[Lookup]], Awaitable[None]]) -> Batcher[str, LookupResult]:
@@ -382,5 +383,5 @@ def _stale(held: CachedLink) -> Destination:
 
 def _result(lookup: Lookup) -> LookupResult:
     if not lookup.answered.done():
-        raise StoreUnavailable("The links database did not answer in time.")
+        raise StoreUnavailable(Message("The links database did not answer in time."))
     return lookup.answered.result()

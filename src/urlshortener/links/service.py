@@ -187,7 +187,7 @@ class LinkService:
         principal.require(Role.EDITOR)
         now = self._now()
         if change == Change():
-            raise InvalidBody("The body must contain at least one field.")
+            raise InvalidBody(Message("The body must contain at least one field."))
         change = self._check_change(change, own_hosts, now)
         await self._check_new_order(principal, code, change)
         link = None
@@ -349,11 +349,11 @@ class LinkService:
         """Return the filter as it is applied to stored links. It selects only links in the principal's space."""
         text = normalise_search(selection.text)
         if 0 < len(text) < MIN_SEARCH_LENGTH:
-            raise InvalidParameter(f"q must have at least {MIN_SEARCH_LENGTH} characters.", "q")
+            raise InvalidParameter(Message("q must have at least %(min)s characters.", min=MIN_SEARCH_LENGTH), "q")
         if "\0" in text:
-            raise InvalidParameter("q must not contain NUL.", "q")
+            raise InvalidParameter(Message("q must not contain NUL."), "q")
         if "\0" in (selection.created_by or ""):
-            raise InvalidParameter("created_by must not contain NUL.", "created_by")
+            raise InvalidParameter(Message("created_by must not contain NUL."), "created_by")
         return dataclasses.replace(
             selection,
             text=text,
@@ -369,7 +369,7 @@ class LinkService:
         """Like `_check_filter`, but reject an empty filter. It selects all links, which is probably a mistake."""
         selection = self._check_filter(principal, selection)
         if selection == LinkFilter(space=principal.space):
-            raise InvalidBody("filter must contain at least one field.", "filter")
+            raise InvalidBody(Message("filter must contain at least one field."), "filter")
         return selection
 
     def _check_change(self, change: Change, own_hosts: OwnHosts, now: datetime) -> Change:
@@ -392,13 +392,13 @@ class LinkService:
     def _check_bulk_change(self, change: BulkChange, own_hosts: OwnHosts, now: datetime) -> BulkChange:
         """Validate the new values, and return them as they are stored."""
         if change == BulkChange():
-            raise InvalidBody("change must contain at least one field.", "change")
+            raise InvalidBody(Message("change must contain at least one field."), "change")
         if change.delete and change != BulkChange(delete=True):
-            raise InvalidBody("delete cannot be combined with other changes.", "delete")
+            raise InvalidBody(Message("delete cannot be combined with other changes."), "delete")
         add_tags = normalise_tags(change.add_tags, "add_tags")
         remove_tags = normalise_tags(change.remove_tags, "remove_tags")
         if not {*add_tags}.isdisjoint(remove_tags):
-            raise InvalidBody("A tag cannot be both added and removed.", "remove_tags")
+            raise InvalidBody(Message("A tag cannot be both added and removed."), "remove_tags")
         expires_at = change.expires_at if isinstance(change.expires_at, Unchanged) else _future(change.expires_at, now)
         expired_url = change.expired_url
         if not isinstance(expired_url, Unchanged):
@@ -507,7 +507,9 @@ def _check_text(text: str | None, field: str, max_length: int) -> str | None:
 
 def _check_forward_query(text: str) -> str:
     if text not in FORWARD_QUERY:
-        raise InvalidBody(f"forward_query must be {', '.join(FORWARD_QUERY)}.", "forward_query")
+        raise InvalidBody(
+            Message("forward_query must be %(values)s.", values=", ".join(FORWARD_QUERY)), "forward_query"
+        )
     return text
 
 
@@ -528,7 +530,7 @@ def _future(expires_at: datetime | None, now: datetime) -> datetime | None:
 
 
 def _deleted() -> Gone:
-    return Gone("The link that was created with this Idempotency-Key has been deleted.", "Idempotency-Key")
+    return Gone(Message("The link that was created with this Idempotency-Key has been deleted."), "Idempotency-Key")
 
 
 def _not_found() -> NotFound:

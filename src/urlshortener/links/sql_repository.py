@@ -33,6 +33,7 @@ from urlshortener.links.sql_selection import (
     page_statements,
 )
 from urlshortener.links.target_url import is_safe_location
+from urlshortener.messages import Message
 from urlshortener.telemetry import LOG
 
 AnyRow = Row[*tuple[Any, ...]]
@@ -91,7 +92,7 @@ class SqlLinkRepository:
             return await self._database.write(lambda connection: self._add_in_rounds(connection, drafts))
         except RowRefused:
             if len(drafts) == 1:
-                return [InvalidRequest("The database rejected this link.")]
+                return [InvalidRequest(Message("The database rejected this link."))]
         LOG.warning("links_refused_together", extra={"links": len(drafts)})
         return [answer for draft in drafts for answer in await self.add_many([draft])]
 
@@ -100,7 +101,7 @@ class SqlLinkRepository:
         waiting = dict(enumerate(drafts))
         for position, draft in enumerate(drafts):
             if not is_safe_location(draft.target):
-                answers[position] = InvalidUrl("This is not a valid URL.")
+                answers[position] = InvalidUrl(Message("This is not a valid URL."))
                 del waiting[position]
         draws: Counter[int] = Counter()
         while waiting:
@@ -147,7 +148,9 @@ class SqlLinkRepository:
             if row.body_digest != draft.body_digest:
                 answers[draft.id] = KeyReused()
             else:
-                answers[draft.id] = found.get(row.link_id) or Gone("The link of this Idempotency-Key no longer exists.")
+                answers[draft.id] = found.get(row.link_id) or Gone(
+                    Message("The link of this Idempotency-Key no longer exists.")
+                )
         return answers
 
     async def _insert(self, connection: AsyncConnection, drafts: Sequence[Draft]) -> dict[UUID, Link | InvalidRequest]:
@@ -223,7 +226,7 @@ class SqlLinkRepository:
             if (value := getattr(change, field.name)) is not UNCHANGED
         }
         if "target" in values and not is_safe_location(values["target"]):
-            raise InvalidUrl("This is not a valid URL.")
+            raise InvalidUrl(Message("This is not a valid URL."))
         return next(iter(_safe(await self._change(code, values, now, by, _is_live_in(space)))), None)
 
     async def delete(self, code: str, now: datetime, *, space: str = "", by: str = "") -> bool:
@@ -277,7 +280,7 @@ class SqlLinkRepository:
         try:
             return await self._database.write(work)
         except RowRefused:
-            raise InvalidRequest("The database rejected this change.") from None
+            raise InvalidRequest(Message("The database rejected this change.")) from None
 
     async def _update(
         self, connection: AsyncConnection, condition: ColumnElement[bool], values: dict[str, Any], now: datetime
@@ -350,7 +353,7 @@ class SqlLinkRepository:
         try:
             return _safe(await self._database.write(work))
         except RowRefused:
-            raise InvalidRequest("The database rejected this change.") from None
+            raise InvalidRequest(Message("The database rejected this change.")) from None
 
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:
         return await self._database.read(lambda connection: read_history(connection, code, limit, before, space))

@@ -17,6 +17,7 @@ from urlshortener.links.cache import LinkCache, PendingRead
 from urlshortener.links.link import Change, Draft, Link
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.selection import LinkFilter, PageCursor
+from urlshortener.messages import Message
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -154,7 +155,11 @@ class LinkWriter:
             while codes := await self._store.find_tagged(tag, MAX_TAGGED_LINKS, space=space):
                 for start in range(0, len(codes), MAX_CHANGED_LINKS):
                     if clock() > stops_at:
-                        raise Incomplete(f"{changed:,} links were changed so far. Repeat the request to continue.")
+                        raise Incomplete(
+                            Message(
+                                "%(count)s links were changed so far. Repeat the request to continue.", count=changed
+                            )
+                        )
                     step = codes[start : start + MAX_CHANGED_LINKS]
                     changed += await self._change_many(step, change, now, space, by)
             return changed
@@ -239,7 +244,7 @@ async def _run(pending: PendingItem[None, Result], attempt: Callable[[], Awaitab
     try:
         pending.answer(await _with_retries(attempt, settles=settles))
     except asyncio.CancelledError:
-        pending.fail(OutcomeUnknown("The service stopped before the database answered."))
+        pending.fail(OutcomeUnknown(Message("The service stopped before the database answered.")))
         raise
     except Exception as error:  # the exception is passed on to the caller
         pending.fail(error)
@@ -247,13 +252,13 @@ async def _run(pending: PendingItem[None, Result], attempt: Callable[[], Awaitab
 
 def _give_up(batcher: Batcher[Item, Result], item: PendingItem[Item, Result]) -> None:
     if batcher.withdraw(item):
-        item.fail(StoreUnavailable("The links database is too busy. Nothing was created."))
+        item.fail(StoreUnavailable(Message("The links database is too busy. Nothing was created.")))
     else:
         item.fail(_late())
 
 
 def _late() -> OutcomeUnknown:
-    return OutcomeUnknown("The links database did not answer in time. The request may have succeeded.")
+    return OutcomeUnknown(Message("The links database did not answer in time. The request may have succeeded."))
 
 
 @contextmanager

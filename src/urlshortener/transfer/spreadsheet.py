@@ -101,8 +101,14 @@ def _match(name: str, *, has_code: bool) -> str | None:
     if field := _field_of(name):
         return field
     meant = nearest(name, list(_PARSERS))
-    hint = f"Did you mean {meant}?" if meant else f"Known: {', '.join(_PARSERS)}."
-    raise InvalidBody(f"{name[:_MAX_SHOWN]} is not a known column. {hint}", name[:_MAX_SHOWN])
+    hint = (
+        Message("Did you mean %(meant)s?", meant=meant)
+        if meant
+        else Message("Known: %(names)s.", names=", ".join(_PARSERS))
+    )
+    raise InvalidBody(
+        Message("%(name)s is not a known column. %(hint)s", name=name[:_MAX_SHOWN], hint=hint), name[:_MAX_SHOWN]
+    )
 
 
 def _field_of(name: str) -> str | None:
@@ -123,14 +129,17 @@ def _link(columns: Sequence[str | None], cells: Sequence[str], zone: tzinfo) -> 
             continue
         if not field:
             raise InvalidBody(
-                f"{cell[:_MAX_SHOWN]} is in a column without a name. Cells that contain the separator must be quoted."
+                Message(
+                    "%(text)s is in a column without a name. Cells that contain the separator must be quoted.",
+                    text=cell[:_MAX_SHOWN],
+                )
             )
         try:
             values[field] = _PARSERS[field](unescape_formula(cell), zone)
         except ValueError as error:
             raise InvalidBody(Message("%(column)s: %(reason)s", column=field, reason=error.args[0]), field) from None
     if not values.pop("enabled", True):
-        raise InvalidBody("enabled must be true or empty, because new links are always enabled.", "enabled")
+        raise InvalidBody(Message("enabled must be true or empty, because new links are always enabled."), "enabled")
     if "url" not in values:
         raise InvalidBody(Message("url is missing."), "url")
     return NewLink(**values)
@@ -150,7 +159,7 @@ def _tags(text: str, _: tzinfo) -> list[str]:
 
 def _yes_or_no(text: str, _: tzinfo) -> bool:
     if text.lower() not in _TRUE | _FALSE:
-        raise ValueError("must be true or false.")
+        raise ValueError(Message("must be true or false."))
     return text.lower() in _TRUE
 
 

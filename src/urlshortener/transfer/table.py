@@ -49,7 +49,7 @@ def read_table(file: BinaryIO) -> Table:
     if first is None:
         raise InvalidBody(Message("The file is empty."))
     if len(first.cells) > _MAX_COLUMNS:
-        raise InvalidBody(f"The file has more than {_MAX_COLUMNS} columns.")
+        raise InvalidBody(Message("The file has more than %(max)s columns.", max=_MAX_COLUMNS))
     if not any(map(_URL.match, first.cells)):
         return Table(first.cells, separator, rows)
     if len(list(filter(None, first.cells))) > 1:
@@ -100,8 +100,11 @@ def _rows(text: TextIO, separator: str) -> Iterator[TableRow]:
                 yield TableRow(number, cells)
     except csv.Error:
         raise InvalidBody(
-            f"Row {number + 1:,} cannot be read. If a cell begins with a quotation mark, it must also end with one, and"
-            " quotation marks inside the cell must be doubled."
+            Message(
+                "Row %(row)s cannot be read. If a cell begins with a quotation mark, it must also end with one, "
+                "and quotation marks inside the cell must be doubled.",
+                row=number + 1,
+            )
         ) from None
     except UnicodeDecodeError:
         raise _not_text() from None

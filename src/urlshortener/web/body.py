@@ -4,6 +4,7 @@ import re
 
 from starlette.requests import ClientDisconnect, Request
 
+from urlshortener.messages import Message
 from urlshortener.web.problems import BodyTooLarge
 from urlshortener.web.trusted_proxies import first_header
 
@@ -31,4 +32,4 @@ async def read_body(request: Request, max_bytes: int) -> bytes:
 
 def _too_large(max_bytes: int) -> BodyTooLarge:
     limit = f"{max_bytes >> 20} MiB" if max_bytes >> 20 else f"{max_bytes >> 10} KiB"
-    return BodyTooLarge(f"The body is larger than {limit}.")
+    return BodyTooLarge(Message("The body is larger than %(limit)s.", limit=limit))

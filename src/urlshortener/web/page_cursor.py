@@ -9,6 +9,7 @@ import msgspec
 from urlshortener.errors import InvalidParameter
 from urlshortener.link_key import is_link_key
 from urlshortener.links.selection import CLICKS, CREATED, LAST_CLICK, PageCursor
+from urlshortener.messages import Message
 
 _MAX_LENGTH = 2048
 _MAX_CLICKS = 2**63 - 1
@@ -39,4 +40,6 @@ def parse_cursor(text: str, sort: str = CREATED) -> PageCursor:
             raise ValueError
         return PageCursor(value, link)
     except (ValueError, msgspec.DecodeError):
-        raise InvalidParameter("cursor must be the next_cursor of another page of the same list.", "cursor") from None
+        raise InvalidParameter(
+            Message("cursor must be the next_cursor of another page of the same list."), "cursor"
+        ) from None

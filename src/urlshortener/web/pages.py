@@ -11,7 +11,7 @@ from starlette.responses import HTMLResponse, Response
 from urlshortener.messages import Message
 from urlshortener.web.brand import Brand
 from urlshortener.web.negotiation import preferences
-from urlshortener.web.translation import ENGLISH, load_templates, use_language
+from urlshortener.web.translation import ENGLISH, load_catalogue, load_templates, use_language
 
 _TEMPLATES = load_templates(__package__)
 _TEMPLATES.globals["brand"] = Brand()
@@ -52,6 +52,13 @@ _JSON_TYPES = frozenset(("application/json", "application/problem+json", "applic
 def use_brand(brand: Brand) -> None:
     """Show this brand on all pages of this process."""
     _TEMPLATES.globals["brand"] = brand
+
+
+def load(language: str) -> None:
+    """Load everything that the pages for visitors need. Pass this function to `preload`."""
+    load_catalogue(language)
+    for name in ("page.html", "problem.html", "preview.html"):
+        _TEMPLATES.get_template(name)
 
 
 def page(html: str, status: int = 200, headers: Mapping[str, str] | None = None) -> Response:

@@ -17,9 +17,10 @@ from starlette.routing import Match
 
 from urlshortener import errors
 from urlshortener.errors import InvalidRequest, Unavailable, UrlShortenerError
+from urlshortener.messages import Message
 from urlshortener.web import pages
 from urlshortener.web.dashboard import is_dashboard
-from urlshortener.web.translation import language_of, translate, use_language
+from urlshortener.web.translation import language_of, load_catalogue, preload, translate, use_language
 
 PROBLEM_TYPE = "application/problem+json"
 
@@ -68,8 +69,8 @@ _STATUS: dict[type[UrlShortenerError], int] = {
 
 # Errors that the framework raises.
 _FRAMEWORK_ERRORS = {
-    404: ("NOT_FOUND", "There is nothing at this address."),
-    405: ("METHOD_NOT_ALLOWED", "This address does not support this method."),
+    404: ("NOT_FOUND", Message("There is nothing at this address.")),
+    405: ("METHOD_NOT_ALLOWED", Message("This address does not support this method.")),
 }
 
 
@@ -93,7 +94,7 @@ class Problem:
             "type": "about:blank",  # means that `title` is the name of the status; `code` identifies the problem
             "title": self.title,
             "status": self.status,
-            "detail": self.detail,
+            "detail": str(self.detail),  # msgspec does not encode a Message
             "code": self.code,
         }
         return members if self.field is None else {**members, "field": self.field}
@@ -108,7 +109,7 @@ _CLIENT_CLOSED_REQUEST = 499
 _NO_STORE = {"Cache-Control": "no-store"}
 NO_SNIFFING = {"X-Content-Type-Options": "nosniff"}  # browsers must not interpret JSON with user input as HTML
 
-INTERNAL = Problem(500, "INTERNAL", "An unexpected error occurred. It was logged.")
+INTERNAL = Problem(500, "INTERNAL", Message("An unexpected error occurred. It was logged."))
 
 
 def problem_body(status: int, code: str, detail: str) -> tuple[str, bytes]:
@@ -127,19 +128,33 @@ def problem_of(error: UrlShortenerError) -> Problem:
         headers["Retry-After"] = str(error.retry_after_seconds)
     if isinstance(error, errors.Unauthorized):
         headers["WWW-Authenticate"] = "Bearer"
-    detail = error.detail or "This is not possible at the moment."
+    detail = error.message or Message("This is not possible at the moment.")
     return Problem(status, error.code, detail, getattr(error, "field", None), headers)
 
 
-def problem_response(request: Request, problem: Problem) -> Response:
+async def problem_response(request: Request, problem: Problem) -> Response:
     """Return the problem as JSON, or as an HTML page for browsers unless the path begins with /api/."""
+    if _gets_page(request):
+        await preload(pages.load, language_of(request))
+    elif is_dashboard(request.scope["path"]):  # script.js shows the detail
+        await preload(load_catalogue, language_of(request))
+        with use_language(language_of(request)):
+            problem = dataclasses.replace(problem, detail=translate(problem.detail))
+    return render_problem(request, problem)
+
+
+def _gets_page(request: Request) -> bool:
+    return not request.scope["path"].startswith("/api/") and pages.wants_page(request.headers.getlist("accept"))
+
+
+def render_problem(request: Request, problem: Problem) -> Response:
+    """Like `problem_response`, for callers that cannot wait. The first page in a language blocks the event loop."""
     headers = {**_NO_STORE, **problem.headers}
+    if _gets_page(request):
+        html = pages.problem_page(problem.status, problem.code, language_of(request))
+        return pages.page(html, problem.status, {**headers, "Vary": "Accept, Accept-Language"})
     if not request.scope["path"].startswith("/api/"):
         headers["Vary"] = "Accept"
-        if pages.wants_page(request.headers.getlist("accept")):
-            headers["Vary"] = "Accept, Accept-Language"
-            html = pages.problem_page(problem.status, problem.code, language_of(request))
-            return pages.page(html, problem.status, headers)
     return Response(problem.as_json(), problem.status, {**headers, **NO_SNIFFING}, PROBLEM_TYPE)
 
 
@@ -150,24 +165,20 @@ def closed_response() -> Response:
 
 async def _handle_our_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, UrlShortenerError)
-    problem = problem_of(error)
-    if is_dashboard(request.scope["path"]) and problem.detail == error.message:  # script.js shows the detail
-        with use_language(language_of(request)):
-            problem = dataclasses.replace(problem, detail=translate(error.message))
-    return problem_response(request, problem)
+    return await problem_response(request, problem_of(error))
 
 
 async def _handle_framework_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
-    code, detail = _FRAMEWORK_ERRORS.get(error.status_code, ("REFUSED", "The request is not valid."))
+    code, detail = _FRAMEWORK_ERRORS.get(error.status_code, ("REFUSED", Message("The request is not valid.")))
     headers = dict(error.headers or {})
     if error.status_code == 405:
         headers["Allow"] = ", ".join(_allowed_methods(request))
-    return problem_response(request, Problem(error.status_code, code, detail, headers=headers))
+    return await problem_response(request, Problem(error.status_code, code, detail, headers=headers))
 
 
 async def _handle_unexpected_error(request: Request, error: Exception) -> Response:
-    return problem_response(request, INTERNAL)  # web/middleware/metrics.py logs it
+    return await problem_response(request, INTERNAL)  # web/middleware/metrics.py logs it
 
 
 async def _handle_disconnect(request: Request, error: Exception) -> Response:

@@ -1,12 +1,15 @@
 """Writes texts, numbers and dates in the language of the reader.
 
 Babel and the catalogues in `locales` are loaded on first use, so a process that shows no pages does not pay for them.
+`preload` does this outside the event loop.
 """
 
 # ruff: noqa: PLC0415
 
+import asyncio
 import io
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import date, datetime, tzinfo
@@ -19,7 +22,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup, escape
 from starlette.requests import Request
 
-from urlshortener.messages import Message
+from urlshortener.messages import Message, fill
 from urlshortener.web.dashboard import is_dashboard
 from urlshortener.web.negotiation import preferences
 
@@ -38,6 +41,9 @@ _DATE_AND_TIME = Message("yyyy-MM-dd HH:mm")
 
 _LANGUAGE = ContextVar("language", default=ENGLISH)
 
+_LOADER = ThreadPoolExecutor(1, "pages")  # a single thread, so that concurrent requests do not repeat the work
+_LOADED: set[tuple[Callable[[str], None], str]] = set()
+
 
 def language_of(request: Request) -> str:
     """Return the language that was chosen in the dashboard, or else the one that the browser prefers, or English."""
@@ -45,6 +51,24 @@ def language_of(request: Request) -> str:
         return request.cookies[COOKIE]
     accepted = (tag.partition("-")[0] for tag in preferences(request.headers.getlist("accept-language")))
     return next((language for language in accepted if language in LANGUAGES), ENGLISH)
+
+
+async def preload(load: Callable[[str], None], language: str) -> None:
+    """Call `load` in a thread, so that redirects do not wait for it, unless it has already loaded this language."""
+    if (load, language) not in _LOADED:
+        await asyncio.get_running_loop().run_in_executor(_LOADER, load, language)
+        _LOADED.add((load, language))
+
+
+def load_catalogue(language: str) -> None:
+    """Load the texts of a language."""
+    _catalogue(language)
+
+
+def load_formats(language: str) -> None:
+    """Load Babel's data for the numbers, dates and countries of a language."""
+    _thousands_separator(language)
+    _date_pattern(_DATE)
 
 
 @contextmanager
@@ -59,7 +83,7 @@ def use_language(language: str) -> Iterator[None]:
 
 def translate(text: str, /, **values: object) -> str:
     """Translate a Message, with additional values for its placeholders. Any other text is returned unchanged."""
-    return _template_of(text) % _localise({**text.values, **values}) if isinstance(text, Message) else text
+    return fill(_template_of(text), _localise({**text.values, **values})) if isinstance(text, Message) else text
 
 
 def format_number(number: int) -> str:
@@ -109,7 +133,12 @@ def load_templates(package: str) -> Environment:
         "language": _LANGUAGE.get,
         "number": format_number,
     }
-    templates.filters |= {"date": format_date, "local_date": local_date, "local_time": local_time}
+    templates.filters |= {
+        "translate": translate,
+        "date": format_date,
+        "local_date": local_date,
+        "local_time": local_time,
+    }
     return templates
 
 
@@ -123,7 +152,7 @@ def _ngettext(one: str, many: str, num: int, /, **values: object) -> Markup:
 
 def _as_html(template: str, values: Mapping[str, object]) -> Markup:
     escaped = {name: escape(_localise_value(value)) for name, value in values.items()}
-    return Markup(_escape_template(template) % escaped)  # noqa: S704 - both parts are escaped
+    return Markup(fill(_escape_template(template), escaped))  # noqa: S704 - both parts are escaped
 
 
 @cache
@@ -149,6 +178,8 @@ def _localise_value(value: object) -> object:
         return translate(value)
     if isinstance(value, datetime):
         return format_date(value, _DATE_AND_TIME)
+    if isinstance(value, date):
+        return format_date(value)
     return format_number(value) if isinstance(value, int) else value
 
 

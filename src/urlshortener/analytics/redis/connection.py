@@ -14,6 +14,7 @@ from redis.exceptions import RedisError, ResponseError
 
 from urlshortener.backoff import Backoff
 from urlshortener.errors import StoreUnavailable
+from urlshortener.messages import Message
 from urlshortener.telemetry import LOG, STATS_AVAILABLE, STATS_FAILOVERS
 
 _SENTINEL_SECONDS = 0.5
@@ -178,7 +179,7 @@ class RedisClient:
             raise
         except (RedisError, OSError, TimeoutError) as error:
             await self._handle_failure(connection, error)
-            raise StoreUnavailable("The analytics store is unavailable.") from None
+            raise StoreUnavailable(Message("The analytics store is unavailable.")) from None
         except BaseException:  # cancelled: close the connection, because replies to this call may still arrive
             if connection is not None:
                 await connection.close()

@@ -12,6 +12,7 @@ from urlshortener.analytics.redis.connection import (
     make_connection,
     parse_info,
 )
+from urlshortener.messages import Message
 
 _LIMIT_SECONDS = 2.5
 
@@ -98,18 +99,18 @@ async def _sentinel(host: str, port: int, master: str) -> SentinelHost:
     )
 
 
-_REASONS = {"NOAUTH": "it requires a password", "LOADING": "it is loading its data"}
+_REASONS = {"NOAUTH": Message("it requires a password"), "LOADING": Message("it is loading its data")}
 
 
 def _reason(error: Exception) -> str:
     word = str(error).partition(" ")[0]
     match error:
         case AuthenticationError():
-            return "it rejected the username or password"
+            return Message("it rejected the username or password")
         case TimeoutError():
-            return "it did not answer in time"
+            return Message("it did not answer in time")
         case RedisError() if word.isupper():
             return _REASONS.get(word, word)
         case _:
             is_refused = "refused" in str(error).lower() or "111" in str(error)
-            return "the connection was refused" if is_refused else type(error).__name__
+            return Message("the connection was refused") if is_refused else type(error).__name__

@@ -42,6 +42,7 @@ from urlshortener.analytics.sqlite.transfer import begin_load, end_load, export_
 from urlshortener.clock import utc_now
 from urlshortener.errors import StoreUnavailable
 from urlshortener.events.event import Progress
+from urlshortener.messages import Message
 
 Result = TypeVar("Result")
 
@@ -268,7 +269,7 @@ async def _run(executor: ThreadPoolExecutor, work: Callable[[], Result]) -> Resu
         async with asyncio.timeout(_CALL_SECONDS):
             return await asyncio.get_running_loop().run_in_executor(executor, work)
     except (sqlite3.Error, TimeoutError) as error:
-        raise StoreUnavailable("The analytics store is unavailable.") from error
+        raise StoreUnavailable(Message("The analytics store is unavailable.")) from error
 
 
 # ---- counting

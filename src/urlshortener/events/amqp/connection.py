@@ -34,6 +34,7 @@ from yarl import URL
 from urlshortener.backoff import Backoff
 from urlshortener.errors import ChannelUnavailable
 from urlshortener.events.amqp.topology import Topology, declare
+from urlshortener.messages import Message
 from urlshortener.telemetry import BROKER_CONNECTS, LOG
 
 _CONNECT_SECONDS = 1.0
@@ -118,7 +119,7 @@ def translated_errors() -> Iterator[None]:
         # the task was not cancelled. This must not end the task silently.
         if _is_cancelled():
             raise
-        raise ConnectionLost("The connection closed.") from None
+        raise ConnectionLost(Message("The connection closed.")) from None
     # The opposite can also happen: the task was cancelled, but the driver does not raise CancelledError. It uses
     # `asyncio.wait_for`, which ignores a cancellation that arrives together with the result (before Python 3.12). The
     # code that cancelled the task would then wait forever for its end.
@@ -135,13 +136,13 @@ _DIFFERENCE = re.compile(r"inequivalent arg '(?P<what>[^']+)' for (?P<of>\w+ '[^
 
 
 _REASONS: tuple[tuple[type[BaseException], type[ConnectionLost], str], ...] = (  # the first matching class is used
-    (PublishError, MessageRefused, "No queue is bound for this routing key."),
-    (DeliveryError, MessageRefused, "The queue is full."),
-    (ProbableAuthenticationError, ConnectionLost, "The broker rejected the username or password."),
-    (AuthenticationError, ConnectionLost, "The broker rejected the username or password."),
-    (ConnectionNotAllowed, ConnectionLost, "The user has no access to this virtual host."),
-    (ChannelClosed, ConnectionLost, "The broker closed the channel."),
-    (TimeoutError, ConnectionLost, "The broker did not answer in time."),
+    (PublishError, MessageRefused, Message("No queue is bound for this routing key.")),
+    (DeliveryError, MessageRefused, Message("The queue is full.")),
+    (ProbableAuthenticationError, ConnectionLost, Message("The broker rejected the username or password.")),
+    (AuthenticationError, ConnectionLost, Message("The broker rejected the username or password.")),
+    (ConnectionNotAllowed, ConnectionLost, Message("The user has no access to this virtual host.")),
+    (ChannelClosed, ConnectionLost, Message("The broker closed the channel.")),
+    (TimeoutError, ConnectionLost, Message("The broker did not answer in time.")),
 )
 
 
@@ -151,7 +152,7 @@ def _translated(error: BaseException) -> ConnectionLost:
     for driver_error, our_error, reason in _REASONS:
         if isinstance(error, driver_error):
             return our_error(reason)
-    return ConnectionLost("The connection failed.")
+    return ConnectionLost(Message("The connection failed."))
 
 
 class Connection:
@@ -165,7 +166,7 @@ class Connection:
     async def fail_when_lost(self) -> Never:
         """Wait until the connection or its channel is closed. Then raise ConnectionLost."""
         await asyncio.wait([self._driver.closing, self.channel.closing], return_when=asyncio.FIRST_COMPLETED)
-        raise ConnectionLost("The connection closed.")
+        raise ConnectionLost(Message("The connection closed."))
 
     async def unblocked(self) -> None:
         """Wait until the broker accepts messages. A broker that is short of memory or disk space blocks publishers."""
@@ -225,7 +226,7 @@ class Connector:
             await connection.close()
 
     async def _connect_to_any(self) -> Connection:
-        failure = ConnectionLost("The broker has no hosts.")
+        failure = ConnectionLost(Message("The broker has no hosts."))
         for _ in range(len(self._hosts)):
             host, port = self._hosts[0]
             try:

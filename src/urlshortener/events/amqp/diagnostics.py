@@ -13,6 +13,7 @@ from urlshortener.events.amqp.connection import (
     translated_errors,
 )
 from urlshortener.events.amqp.topology import Topology
+from urlshortener.messages import Message, without_full_stop
 
 _LIMIT_SECONDS = 6.0
 _ANSWER_SECONDS = 2.0
@@ -70,8 +71,16 @@ async def _inspect(broker: Broker, topology: Topology) -> BrokerHost:
             )
     except TopologyMismatch as error:
         what = error.difference
-        return BrokerHost(name, difference=f"{what.get('what')} of {what.get('of')}: {what.get('ours_and_theirs')}")
+        return BrokerHost(
+            name,
+            difference=Message(
+                "%(argument)s of %(of)s: %(values)s",
+                argument=what.get("what"),
+                of=what.get("of"),
+                values=what.get("ours_and_theirs"),
+            ),
+        )
     except ConnectionLost as error:
-        return BrokerHost(name, away=str(error).rstrip("."))
+        return BrokerHost(name, away=without_full_stop(error.message))
     except TimeoutError:
-        return BrokerHost(name, away="it did not answer in time")
+        return BrokerHost(name, away=Message("it did not answer in time"))

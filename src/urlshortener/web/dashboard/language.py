@@ -11,9 +11,9 @@ from urlshortener.errors import InvalidBody
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.forms import read_form
-from urlshortener.web.dashboard.render import redirect
+from urlshortener.web.dashboard.render import load_dashboard, redirect
 from urlshortener.web.dashboard.sign_in import SignIn
-from urlshortener.web.translation import COOKIE, LANGUAGES, language_of, use_language
+from urlshortener.web.translation import COOKIE, LANGUAGES, language_of, preload, use_language
 
 _COOKIE_LIFETIME = timedelta(days=365)
 _PAGE = re.compile(r"https?://[^/]+(/ui[/?][!-~]*)")
@@ -23,7 +23,9 @@ def translated(route: Route) -> Route:
     """Return a route that responds like this one, in the language of the reader."""
 
     async def endpoint(request: Request) -> Response:
-        with use_language(language_of(request)):
+        language = language_of(request)
+        await preload(load_dashboard, language)
+        with use_language(language):
             response: Response = await route.endpoint(request)
         response.headers.add_vary_header("Accept-Language, Cookie")
         return response

@@ -14,12 +14,12 @@ from starlette.routing import Route
 
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidParameter, NotFound
-from urlshortener.messages import plural
+from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import TAGS
 from urlshortener.web.dashboard.labels import DIMENSION_NAMES, ROLE_NAMES, value_name
 from urlshortener.web.negotiation import preferences
-from urlshortener.web.translation import LANGUAGES, load_templates
+from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
 _HEADERS = {
     "Cache-Control": "no-store",
@@ -43,7 +43,7 @@ def static_route() -> Route:
     async def static(request: Request) -> Response:
         name = request.path_params["name"]
         if name not in _FILES:
-            raise NotFound("There is no such file.")
+            raise NotFound(Message("There is no such file."))
         headers = {
             "Cache-Control": "public, max-age=31536000, immutable",
             "X-Content-Type-Options": "nosniff",
@@ -61,6 +61,14 @@ PRINCIPAL: ContextVar[Principal | None] = ContextVar("principal", default=None)
 
 ASSUMED_ORIGIN: ContextVar[str] = ContextVar("assumed_origin", default="")
 """The address of the page, if it is only known from the request. script.js compares it with the real one."""
+
+
+def load_dashboard(language: str) -> None:
+    """Load everything that the pages need. Pass this function to `preload`."""
+    load_catalogue(language)
+    load_formats(language)
+    for name in _TEMPLATES.list_templates(["html"]):
+        _TEMPLATES.get_template(name)
 
 
 def render(template: str, *, status: int = 200, **values: Any) -> Response:

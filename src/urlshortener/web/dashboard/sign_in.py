@@ -152,7 +152,7 @@ class SignIn:
     async def _use_link(self, request: Request) -> Response:
         is_preview = is_speculative(request.scope) or is_bot(request.headers.get("user-agent"))
         if request.method == "HEAD" or is_preview:  # must not use up the link
-            raise SpeculativeRequest("Sign-in links are neither previewed nor prefetched.")
+            raise SpeculativeRequest(Message("Sign-in links are neither previewed nor prefetched."))
         token = await self._sessions.start_from_link(request.path_params["link"], _user_agent(request))
         if token is None:
             if await self._find_principal(request):  # the same link again, in the same browser

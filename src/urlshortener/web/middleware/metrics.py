@@ -59,7 +59,8 @@ class MetricsMiddleware:
             extra = {"service": self._service_name, "route": self._route(scope), "method": scope["method"]}
             LOG.error("unexpected_error", exc_info=error, extra=extra)
             if not status:
-                await problem_response(Request(scope), INTERNAL)(scope, receive, send_and_note_status)
+                response = await problem_response(Request(scope), INTERNAL)
+                await response(scope, receive, send_and_note_status)
         finally:
             self._measure(scope, status, time.perf_counter() - start)
 

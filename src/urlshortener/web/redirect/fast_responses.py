@@ -6,7 +6,7 @@ from starlette.requests import Request
 
 from urlshortener.errors import ChannelUnavailable
 from urlshortener.telemetry import FAST_REDIRECTS, REDIRECTS, REQUEST_SECONDS, REQUESTS, add_many, observe_many
-from urlshortener.web.problems import problem_of, problem_response
+from urlshortener.web.problems import problem_of, render_problem
 from urlshortener.web.redirect.handler import redirect_headers
 
 _ACCEPT = re.compile(rb"\r\n(accept|accept-language):[ \t]*([^\r]*)", re.IGNORECASE)
@@ -39,7 +39,7 @@ class Responses:
         accept = [(name.lower(), value) for name, value in _ACCEPT.findall(head)]
         request = Request({"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": accept})
         assert isinstance(error, ChannelUnavailable), "the spool reports no other exception"
-        response = problem_response(request, problem_of(error))
+        response = render_problem(request, problem_of(error))
         return _UNAVAILABLE + _lines([*self._default_headers, *response.raw_headers]) + b"\r\n" + bytes(response.body)
 
 

@@ -8,7 +8,7 @@ from starlette.responses import Response
 from urlshortener.web import pages
 from urlshortener.web.api.problem_schema import problems
 from urlshortener.web.redirect.handler import RedirectHandler
-from urlshortener.web.translation import language_of
+from urlshortener.web.translation import language_of, preload
 
 PATH = "/{code}+"
 
@@ -23,5 +23,6 @@ def add_preview_route(app: FastAPI, redirects: RedirectHandler) -> None:
         The page has a link to continue. The request is not counted.
         """
         link, target = await redirects.find_target(request.scope, code)
+        await preload(pages.load, language_of(request))
         html = pages.preview_page(link.code, target, language_of(request))
         return pages.page(html, headers={"Vary": "Accept-Language", "Cache-Control": "no-store"})

@@ -30,6 +30,7 @@ class ShortLinkRouter:
             scope["route_template"] = PATH
             await self._redirects(scope, receive, send)
         except UrlShortenerError as error:
-            await problem_response(Request(scope), problem_of(error))(scope, receive, send)
+            response = await problem_response(Request(scope), problem_of(error))
+            await response(scope, receive, send)
         except ClientDisconnect:
             await closed_response()(scope, receive, send)
