@@ -66,7 +66,7 @@ def run_all(benchmarks: Sequence[str], effort: Effort, postgresql: Postgresql | 
 def _answer(name: str, effort: Effort, shared: Shared) -> Answer:
     benchmark = importlib.import_module(f"bench.{name}")
     arguments = f'"{name} --thorough"' if effort is THOROUGH else name
-    answer = Answer(name, benchmark.TITLE, f"make bench ARGS={arguments}", shared.nginx_scale)
+    answer = Answer(name, benchmark.TITLE, f"make bench ARGS={arguments}", shared.measure_nginx())
     run = Run(effort, answer, shared)
     started = time.monotonic()
     try:
@@ -77,6 +77,8 @@ def _answer(name: str, effort: Effort, shared: Shared) -> Answer:
     finally:
         run.close()
         answer.seconds = time.monotonic() - started
+    # The speed of a shared machine varies. With the faster measurement, a slow moment cannot make the goals easier.
+    answer.nginx_scale = max(answer.nginx_scale, shared.measure_nginx())
     return answer
 
 

@@ -263,9 +263,8 @@ class Shared:
         self._stack.callback(folder.cleanup)
         return Path(folder.name)
 
-    @functools.cached_property
-    def nginx_scale(self) -> float:
-        """The speed of nginx on this machine, relative to REFERENCE_NGINX."""
+    def measure_nginx(self) -> float:
+        """Return the current speed of nginx on this machine, relative to REFERENCE_NGINX."""
         with RedirectingNginx(traffic.targets(traffic.CODES)) as nginx:
             services.start(nginx)
             requests = self.requests(traffic.CODES)
