@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import date, datetime, tzinfo
-from functools import cache
+from functools import cache, lru_cache
 from gettext import GNUTranslations, NullTranslations
 from importlib import resources
 from typing import TYPE_CHECKING
@@ -103,7 +103,13 @@ def local_time(at: datetime, zone: tzinfo, pattern: str = _DATE_AND_TIME) -> str
 
 def local_date(at: datetime, zone: tzinfo) -> str:
     """Format the day of a time in this time zone."""
-    return format_date(at.astimezone(zone))
+    return _format_day(at.astimezone(zone).date(), _LANGUAGE.get())
+
+
+@lru_cache(256)
+def _format_day(day: date, language: str) -> str:
+    with use_language(language):
+        return format_date(day)
 
 
 def country_name(code: str) -> str:
@@ -118,6 +124,7 @@ def load_templates(package: str) -> Environment:
     """
     templates = Environment(
         loader=PackageLoader(package),
+        auto_reload=False,
         extensions=["jinja2.ext.i18n"],
         finalize=translate,
         autoescape=True,
@@ -143,7 +150,14 @@ def load_templates(package: str) -> Environment:
 
 
 def _gettext(text: str, /, **values: object) -> Markup:
+    if not values:
+        return _fixed_text(text, _LANGUAGE.get())
     return _as_html(_catalogue(_LANGUAGE.get()).gettext(text), values)
+
+
+@cache
+def _fixed_text(text: str, language: str) -> Markup:
+    return escape(_catalogue(language).gettext(text))
 
 
 def _ngettext(one: str, many: str, num: int, /, **values: object) -> Markup:

@@ -4,6 +4,7 @@ import gzip
 import hashlib
 from contextvars import ContextVar
 from datetime import UTC, tzinfo
+from functools import cache
 from importlib import resources
 from typing import Any
 from urllib.parse import quote
@@ -114,6 +115,7 @@ def count_links(count: int) -> str:
     return plural("%(num)s link", "%(num)s links", count)
 
 
+@cache
 def _static_url(name: str) -> str:
     return f"/ui/static/{name}?v={hashlib.sha256(_FILES[name]).hexdigest()[:12]}"
 
