@@ -28,6 +28,11 @@ def is_link_key(text: str) -> bool:
     return _key.match(text) is not None
 
 
+def domain_of(text: str) -> str:
+    """Return the domain of a key without validating the key. It is empty for the default domain."""
+    return text.partition("@")[2]
+
+
 def fold_case(text: str) -> str:
     """Return the key in lower case. Only ASCII letters are changed, as by `lower(code)` in the databases."""
     return text.encode().lower().decode()

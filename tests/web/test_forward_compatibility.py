@@ -36,3 +36,9 @@ async def test_an_injected_header_is_never_sent(shortener: httpx.AsyncClient, tm
     answer = await shortener.get("/cat")
     assert answer.status_code == 404
     assert "set-cookie" not in answer.headers
+
+
+async def test_a_link_names_its_domain_unless_it_is_the_default(shortener: httpx.AsyncClient, tmp_path: Path) -> None:
+    assert (await created(shortener, code="old"))["domain"] is None
+    _write(tmp_path, "sale@go.example", "https://example.com/")
+    assert (await shortener.get("/api/v1/urls/sale@go.example")).json()["domain"] == "go.example"

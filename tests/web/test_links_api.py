@@ -39,6 +39,7 @@ async def test_creating_a_link_returns_it_as_compact_json(shortener: httpx.Async
     assert str(UUID(link.pop("id")))
     assert link == {
         "code": "cat",
+        "domain": None,
         "short_url": "http://s.example/cat",
         "original_url": "http://example.com/%C3%BC?q=1#f",
         "created_at": "2026-11-23T10:00:00.123456Z",

@@ -14,6 +14,7 @@ from fastapi import Query
 from pydantic import BeforeValidator, FailFast, Field, PlainValidator, ValidationError, with_config
 
 from urlshortener.errors import InvalidRequest
+from urlshortener.link_key import domain_of
 from urlshortener.links.link import Link
 from urlshortener.links.selection import MIN_SEARCH_LENGTH, LinkFilter
 from urlshortener.links.service import NewLink
@@ -163,6 +164,7 @@ class BulkCreate(RequestBody):
         "example": {
             "id": "0b8f9c3e-6f0a-4c7e-9f43-0d2f1f6f5a11",
             "code": "cat",
+            "domain": None,
             "short_url": "https://s.example/cat",
             "original_url": "https://example.com/page",
             "created_at": "2030-01-01T10:00:00Z",
@@ -185,6 +187,7 @@ class ShortLink:
 
     id: UUID
     code: str
+    domain: Annotated[str | None, Field(description="The domain of the short URL. null: the default domain.")]
     short_url: Annotated[str, Field(description="The URL to share.")]
     original_url: Annotated[str, Field(description="The URL to redirect to, normalised as in browsers.")]
     created_at: datetime
@@ -205,6 +208,7 @@ class ShortLink:
         return cls(
             id=link.id,
             code=link.code,
+            domain=domain_of(link.code) or None,
             short_url=f"{origin}/{link.code}",
             original_url=link.target,
             created_at=link.created_at.astimezone(UTC),
