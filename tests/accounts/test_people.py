@@ -89,9 +89,9 @@ async def test_a_new_password_ends_the_sessions_and_other_invitations_of_the_per
     assert await sessions.find(admin) == ADMIN
 
 
-async def test_a_second_invitation_keeps_the_role_unless_it_names_another(people: People) -> None:
+async def test_a_second_invitation_can_replace_the_role(people: People) -> None:
     for invited, role in ((Role.VIEWER, Role.VIEWER), (None, Role.VIEWER), (Role.ADMIN, Role.ADMIN)):
-        await people.invite(ADMIN, "ana@example.org", invited)
+        await people.invite(ADMIN, "ana@example.org", invited, replace_role=True)
         assert await people.find("ana@example.org") == Principal("ana@example.org", role)
     assert len(await people.list(ADMIN)) == 1
 
@@ -104,6 +104,14 @@ async def test_a_changed_role_applies_to_current_sessions(people: People, sessio
     assert await sessions.find(session) == Principal("ana@example.org", Role.VIEWER)
     with pytest.raises(NotFound):
         await people.change_role(ADMIN, uuid4(), Role.VIEWER)
+
+
+async def test_a_change_of_role_needs_no_read_after_its_commit(people: People, monkeypatch: pytest.MonkeyPatch) -> None:
+    """If such a read failed, the error would wrongly say that nothing was changed."""
+    await people.invite(ADMIN, "ana@example.org")
+    [ana] = await people.list(ADMIN)
+    monkeypatch.setattr(people._database, "read", None)
+    assert (await people.change_role(ADMIN, ana.id, Role.VIEWER)).role == Role.VIEWER
 
 
 async def test_a_removed_person_is_signed_out_and_cannot_return(people: People, sessions: Sessions) -> None:

@@ -13,6 +13,8 @@ async def test_a_person_is_invited_gets_another_role_and_is_removed(
     async with client_for(make_shortener(links, spool, clock, readiness, people=people)) as api:
         invitation = (await api.post("/api/v1/people", json={"email": "Ana@example.org"})).json()
         await visitor.post(invitation["path"], data={"password": "correct horse"})
+        again = await api.post("/api/v1/people", json={"email": "ana@example.org", "role": "admin"})
+        assert again.status_code == 201
         (ana,) = (await api.get("/api/v1/people")).json()["items"]
         assert ana == {"id": ana["id"], "email": "ana@example.org", "role": "editor", "has_password": True}
         assert (await visitor.get("/ui/keys")).status_code == 403

@@ -25,7 +25,7 @@ ANA = "ana@example.org"
 
 async def sign_in(visitor: httpx.AsyncClient, people: People, role: Role) -> None:
     """Accept an invitation with this role."""
-    invitation = f"/ui/invitation/{await people.invite(ADMIN, ANA, role)}"
+    invitation = f"/ui/invitation/{await people.invite(ADMIN, ANA, role, replace_role=True)}"
     response = await visitor.post(invitation, data={"password": PASSWORD})
     assert (response.status_code, response.headers["Location"]) == (303, "/ui")
 
@@ -171,7 +171,7 @@ async def test_the_pages_offer_only_what_the_role_allows(visitor: httpx.AsyncCli
     offers = ("Shorten a link", "Edit", "API keys", "People")
     pages = {}
     for role in Role:
-        await people.invite(ADMIN, ANA, role)
+        await people.invite(ADMIN, ANA, role, replace_role=True)
         pages[role] = text_of(await visitor.get("/ui")), (await visitor.get("/ui/links/cat")).text
     assert {role: [offer for offer in offers if offer in page] for role, (page, _) in pages.items()} == {
         Role.VIEWER: [],

@@ -45,10 +45,13 @@ class People:
         self._database = database
         self._now = now
 
-    async def invite(self, principal: Principal, email: str, role: Role | None = None) -> str:
+    async def invite(
+        self, principal: Principal, email: str, role: Role | None = None, *, replace_role: bool = False
+    ) -> str:
         """Return the token of an invitation, with which a person can set a password once within INVITATION_LIFETIME.
 
-        Without a role, known people keep theirs, and new people become editors. Raises Forbidden or InvalidBody.
+        New people get `role`, or become editors. Known people keep their role, unless `replace_role` is true and a role
+        is given. Raises Forbidden or InvalidBody.
         """
         _require_admin(principal)
         email = normalise_email(email)
@@ -59,7 +62,7 @@ class People:
         add_person = self._database.insert(people, list(person)).on_conflict_do_nothing(index_elements=["email"])
         add_role = self._database.insert(memberships, ["space", "person_id", "role"])
         key = ["space", "person_id"]
-        if role is None:
+        if role is None or not replace_role:
             add_role = add_role.on_conflict_do_nothing(index_elements=key)
         else:
             add_role = add_role.on_conflict_do_update(index_elements=key, set_={"role": role.value})
@@ -145,10 +148,11 @@ class People:
         _require_admin(principal)
         statement = update(memberships).where(memberships.c.person_id == id_, memberships.c.space == FIRST_SPACE)
 
-        async def work(connection: AsyncConnection) -> int:
-            return (await connection.execute(statement.values(role=role.value))).rowcount
+        async def work(connection: AsyncConnection) -> Sequence[Person]:
+            await connection.execute(statement.values(role=role.value))
+            return await _read_members(connection, people.c.id == id_)
 
-        found = await self._read(people.c.id == id_) if await self._database.write(work) else []
+        found = await self._database.write(work)
         if not found:
             raise NotFound(Message("There is no such person."))
         return found[0]
@@ -177,13 +181,13 @@ class People:
         )
 
     async def _read(self, *conditions: ColumnElement[bool]) -> Sequence[Person]:
-        columns = (people.c.id, people.c.email, memberships.c.role, people.c.password_hash.is_not(None))
-        statement = select(*columns).select_from(_MEMBERS).where(*conditions).order_by(people.c.email)
+        return await self._database.read(lambda connection: _read_members(connection, *conditions))
 
-        async def read(connection: AsyncConnection) -> Sequence[Person]:
-            return [Person(*row) for row in await connection.execute(statement)]
 
-        return await self._database.read(read)
+async def _read_members(connection: AsyncConnection, *conditions: ColumnElement[bool]) -> Sequence[Person]:
+    columns = (people.c.id, people.c.email, memberships.c.role, people.c.password_hash.is_not(None))
+    statement = select(*columns).select_from(_MEMBERS).where(*conditions).order_by(people.c.email)
+    return [Person(*row) for row in await connection.execute(statement)]
 
 
 def _require_admin(principal: Principal) -> None:

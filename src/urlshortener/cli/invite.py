@@ -14,7 +14,7 @@ async def run(settings: Settings, arguments: argparse.Namespace) -> int:
     database = backends.open_database(settings, is_shared=True)
     try:
         role = Role(arguments.role) if arguments.role else None
-        token = await backends.open_people(database).invite(ADMIN, arguments.email, role)
+        token = await backends.open_people(database).invite(ADMIN, arguments.email, role, replace_role=True)
     finally:
         await database.close()
     print(f"{url}/ui/invitation/{token}")

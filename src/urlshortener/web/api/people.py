@@ -25,7 +25,7 @@ _Role = Annotated[
 
 
 class InvitationCreate(RequestBody):
-    """A person to invite. If `role` is omitted, an existing member keeps their role, and a new one is an editor."""
+    """A person to invite. A new person gets `role`, by default editor. An existing person keeps their role."""
 
     email: Annotated[str, Field(description="The address to sign in with.", examples=["ana@example.org"])]
     role: _Role = OMITTED

@@ -48,7 +48,7 @@ class PeoplePages:
         try:
             email = form.get("email", "")
             known = await self._people.find(email)  # with a new password, they keep their role
-            token = await self._people.invite(principal, email, None if known else role)
+            token = await self._people.invite(principal, email, role)
         except InvalidRequest as error:
             return await self._page(principal, form, error=error)
         link = f"{self._public_url.of_page(request.scope)}{INVITATION}/{token}"
