@@ -117,11 +117,15 @@ async def test_no_redirect_and_no_count_is_lost_in_an_outage(servers: Servers, n
         await asyncio.sleep(1)
         await asyncio.to_thread(backend.kill)
         await asyncio.sleep(_DOWN_SECONDS)
+        explanation = f"{system.analytics}/api/v1/analytics/{codes[0]}/explain"
+        stores = (await asyncio.to_thread(httpx.get, explanation, headers=WITH_KEY, timeout=10)).json().get("stores")
         await asyncio.to_thread(backend.start)
         restarted = time.monotonic()
         await _wait_until_links_can_be_created(system)
         create_seconds = time.monotonic() - restarted
     expected = dict(visitors.redirects)
+    store = {"PostgreSQL": "links", "RabbitMQ": "events", "Redis": "stats"}[name]
+    assert [each for each, state in stores.items() if state == "unavailable"] == [store]
     assert not visitors.failed
     assert await wait_for_counts(system, expected, 40 + _DOWN_SECONDS) == expected
     dead_letters = await asyncio.to_thread(system.analytics_process.ask, "dead-letters", "show")

@@ -392,6 +392,25 @@ async def test_a_count_is_explained_without_the_links_database(
     async with client_for(open_analytics(stats, archive, no_database, clock).app(readiness)) as client:
         answer = await client.get("/api/v1/analytics/cat/explain")
     assert (answer.status_code, answer.json()["counted"]) == (200, 1)
+    assert answer.json()["stores"] == {"links": "unavailable", "stats": "ok"}
+
+
+async def test_a_count_is_explained_without_the_database_of_counts(
+    analytics: httpx.AsyncClient,
+    shortener: httpx.AsyncClient,
+    browser: httpx.AsyncClient,
+    stats: SqliteAnalytics,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    await created(shortener, code="cat")
+    monkeypatch.setattr(stats, "_read", no_database)
+    found = (await analytics.get("/api/v1/analytics/cat/explain")).json()
+    assert [found[name] for name in ("answered", "counted", "bots", "missing")] == [None] * 4
+    assert (found["waiting"], found["stores"]) == (0, {"stats": "unavailable"})
+    assert (await analytics.get("/api/v1/analytics/unknown/explain")).status_code == 404
+    for path in ("/ui/links/cat", "/ui/clicks"):
+        assert "why=1" in (await browser.get(path)).text
+        assert "The database of counts is unavailable." in (await browser.get(f"{path}?why=1")).text
 
 
 async def test_only_days_with_clicks_that_have_no_source_are_incomplete(

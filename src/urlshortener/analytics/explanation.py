@@ -1,6 +1,7 @@
 """Explains the access count of a link: what is counted, and what may still be missing."""
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Protocol
@@ -8,9 +9,11 @@ from typing import Protocol
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.repository import AnalyticsRepository, LinkStats
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import StoreUnavailable
+from urlshortener.errors import NotFound, StoreUnavailable
+from urlshortener.link_key import is_link_key
 from urlshortener.messages import Message, plural
 
+_UNAVAILABLE = "unavailable"
 _NOT_COUNTED = Message(
     "Not counted: pages that a browser loads in advance, and programs that check links without opening them (HEAD "
     "requests). Other tools may count differently."
@@ -39,17 +42,26 @@ class LinkState(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """The count of a link, and what may affect it."""
+    """The count of a link, and what may affect it. Numbers are None while they cannot be read."""
 
     code: str
     answered: int | None  # recorded redirects of this link; None while clicks of any link are waiting or missing
-    counted: int
-    bots: int
-    waiting: int | None  # uncounted clicks on any link; None if the broker cannot be reached
-    missing: int  # clicks on any link that were recorded more than a minute ago, but have not arrived
+    counted: int | None
+    bots: int | None
+    waiting: int | None  # uncounted clicks on any link
+    missing: int | None  # clicks on any link that were recorded more than a minute ago, but have not arrived
     last_accessed_at: datetime | None
     stores: Mapping[str, str]  # the state of each database and of the broker, in one word
     notes: Sequence[str]  # sentences to show to people
+
+
+@dataclass(slots=True)
+class _Counts:
+    """The numbers that could be read."""
+
+    waiting: int | None = None
+    link: LinkStats | None = None
+    missing: int | None = None  # None if the database of counts is unavailable
 
 
 class CountExplainer:
@@ -90,49 +102,56 @@ class CountExplainer:
         return counted, await self._waiting()
 
     async def explain(self, code: str) -> Explanation:
-        """Explain the count of a link. Raises NotFound, and StoreUnavailable if the counts cannot be read."""
-        waiting = await self._waiting()  # read first, so that a click counted in between is not missed
-        stats = await self._analytics.get(code)
-        missing = sum(gap.missing for gap in await self._repository.find_gaps())
-        is_complete = waiting == 0 and missing == 0
+        """Explain the count of a link, as far as the stores answer. Raises NotFound."""
+        if not is_link_key(code):
+            raise NotFound("No link has this code.")
+        counts = await self._read_counts(code)
+        stats, stores = counts.link, self._states_after(counts)
+        try:
+            link = await self._resolve(code)
+        except StoreUnavailable:
+            link, stores["links"] = None, _UNAVAILABLE
+        else:
+            if link is None and not (stats and stats.access_count):
+                raise NotFound("No link has this code.")
+        counted = stats.access_count if stats else None
         return Explanation(
             code=code,
-            answered=stats.access_count if is_complete else None,
-            counted=stats.access_count,
-            bots=stats.bots,
-            waiting=waiting,
-            missing=missing,
-            last_accessed_at=stats.last_accessed_at,
-            stores=self._stores(),
-            notes=[
-                *_describe_delay(waiting, missing),
-                *_describe_bots(stats),
-                *await self._describe_state(code),
-                _NOT_COUNTED,
-            ],
+            answered=counted if counts.waiting == 0 and counts.missing == 0 else None,
+            counted=counted,
+            bots=stats.bots if stats else None,
+            waiting=counts.waiting,
+            missing=counts.missing,
+            last_accessed_at=stats.last_accessed_at if stats else None,
+            stores=stores,
+            notes=_notes(counts, stores, _describe_link(link, self._now())),
         )
 
-    async def _describe_state(self, code: str) -> Sequence[str]:
-        try:
-            return _describe_link(await self._resolve(code), self._now())
-        except StoreUnavailable:  # the explanation is most useful during an outage, and lists the state of each store
-            return []
-
     async def describe(self, code: str | None) -> Sequence[str]:
-        """Return sentences that explain the count of a link or, without a code, the counts of several links.
-
-        Raises NotFound, and StoreUnavailable if the counts cannot be read.
-        """
+        """Return sentences that explain the count of a link or, without a code, of several links. Raises NotFound."""
         if code is not None:
-            explanation = await self.explain(code)
-            notes, stores = explanation.notes, explanation.stores
-        else:
-            waiting, gaps = await self._waiting(), await self._repository.find_gaps()
-            notes, stores = [*_describe_delay(waiting, sum(gap.missing for gap in gaps)), _NOT_COUNTED], self._stores()
-        return [
-            *notes,
-            *(_STORE_FAILURES.get(name, f"{name}: {state}") for name, state in stores.items() if state != "ok"),
-        ]
+            return (await self.explain(code)).notes
+        counts = await self._read_counts(None)
+        return _notes(counts, self._states_after(counts))
+
+    async def _read_counts(self, code: str | None) -> _Counts:
+        """Read until the first failure, because each further attempt could take seconds."""
+        counts = _Counts()
+        with suppress(StoreUnavailable):
+            counts.waiting = await self._waiting()  # read first, so that a click counted in between is not missed
+            if code is not None:
+                counts.link = await self._repository.get(code) or LinkStats(code, 0, 0, 0, None)
+            counts.missing = sum(gap.missing for gap in await self._repository.find_gaps())
+        return counts
+
+    def _states_after(self, counts: _Counts) -> dict[str, str]:
+        """Return the state of each store. A failed read is considered, because an idle consumer notices no outage."""
+        stores = dict(self._stores())
+        if counts.missing is None:
+            stores["stats"] = _UNAVAILABLE
+        if stores.get("stats") == stores.get("events") == _UNAVAILABLE:
+            stores["events"] = "unknown"  # the consumer disconnects from the broker while it cannot count
+        return stores
 
 
 async def count_waiting(repository: AnalyticsRepository) -> int:
@@ -141,7 +160,19 @@ async def count_waiting(repository: AnalyticsRepository) -> int:
     return known - sum(gap.missing for gap in await repository.find_gaps())
 
 
-def _describe_delay(waiting: int | None, missing: int) -> Sequence[str]:
+def _notes(counts: _Counts, stores: Mapping[str, str], about_link: Sequence[str] = ()) -> Sequence[str]:
+    return [
+        *(_STORE_FAILURES.get(name, f"{name}: {state}") for name, state in stores.items() if state == _UNAVAILABLE),
+        *_describe_delay(counts.waiting, counts.missing),
+        *_describe_bots(counts.link),
+        *about_link,
+        _NOT_COUNTED,
+    ]
+
+
+def _describe_delay(waiting: int | None, missing: int | None) -> Sequence[str]:
+    if missing is None:
+        return [Message("New clicks are stored, and will be counted when the database of counts is back.")]
     notes = []
     if waiting is None:
         notes.append(
@@ -168,8 +199,8 @@ def _describe_delay(waiting: int | None, missing: int) -> Sequence[str]:
     return notes or [Message("All clicks that have reached the analytics service are counted.")]
 
 
-def _describe_bots(stats: LinkStats) -> Sequence[str]:
-    if not stats.bots:
+def _describe_bots(stats: LinkStats | None) -> Sequence[str]:
+    if stats is None or not stats.bots:
         return []
     people = stats.access_count - stats.bots
     return [

@@ -207,17 +207,19 @@ class Breakdown:
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """Why the count of a link is what it is."""
+    """Why the count of a link is what it is. Numbers are null while they cannot be read."""
 
     code: str
     answered: Annotated[
         int | None,
         Field(description="Recorded redirects of this link. Null while clicks of any link are waiting or missing."),
     ]
-    counted: int
+    counted: int | None
     waiting: Annotated[int | None, Field(description="Uncounted clicks on all links. Null if unknown.")]
-    missing: Annotated[int, Field(description="Clicks that were recorded but have not arrived, on all links together.")]
-    bots: int
+    missing: Annotated[
+        int | None, Field(description="Clicks that were recorded but have not arrived, on all links together.")
+    ]
+    bots: int | None
     last_accessed_at: datetime | None
     stores: Annotated[dict[str, str], Field(description="The state of each database and of the broker.")]
     notes: Annotated[list[str], Field(description="Explanations for people.")]

@@ -123,7 +123,6 @@ class Clicks:
     zone: tzinfo  # in which days begin
     breakdown: Breakdown
     top_links: Mapping[str, int]  # code -> clicks; empty for a single link
-    explanation: Sequence[str]  # sentences; empty if not requested
     attribution: Attribution | None
 
     @property
@@ -200,6 +199,10 @@ class ClicksReader:
         except (Unavailable, TimeoutError):
             return None
 
+    async def explain(self, view: View, code: str | None = None) -> Sequence[str]:
+        """Return sentences that explain the clicks, if the view shows them. This also works during an outage."""
+        return await self._explainer.describe(code) if view.is_explained else []
+
     async def _read(self, view: View, subject: str | LinkGroup, period: Period, before: Period | None) -> Clicks:
         if subject == ALL_LINKS:
             await self._analytics.check_all_links(FIRST_SPACE)  # the pages show no other space
@@ -220,7 +223,6 @@ class ClicksReader:
             self._analytics.zone,
             breakdown,
             top_links or dict(islice(breakdown.links.items(), TOP_LINKS)),
-            await self._explainer.describe(link) if view.is_explained else [],
             self._locations.attribution,
         )
 

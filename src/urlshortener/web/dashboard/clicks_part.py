@@ -1,7 +1,7 @@
 """The part of a page that shows clicks. The browser refreshes it every few seconds."""
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import tzinfo
 
 from starlette.requests import Request
@@ -14,6 +14,7 @@ from urlshortener.web.dashboard.render import html_response, render_part
 def render_clicks(
     view: View,
     clicks: Clicks | None,
+    explanation: Sequence[str],
     zone: tzinfo,
     *,
     target_changes: Mapping[str, int] | None = None,
@@ -24,7 +25,13 @@ def render_clicks(
     `target_changes` is the result of `find_target_changes`. `titles` has the titles of the most clicked links, by code.
     """
     part = render_part(
-        "clicks.html", view=view, shown=clicks, zone=zone, target_changes=target_changes or {}, titles=titles or {}
+        "clicks.html",
+        view=view,
+        shown=clicks,
+        explanation=explanation,
+        zone=zone,
+        target_changes=target_changes or {},
+        titles=titles or {},
     )
     return part + _version(part)
 

@@ -88,8 +88,10 @@ class GroupPages:
         total: int,
         periods: Mapping[str, str],
     ) -> Response:
-        clicks = await self._clicks.read(view, subject)
-        part = render_clicks(view, clicks, reader_zone(request), titles=await self._find_titles(principal, clicks))
+        clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
+        part = render_clicks(
+            view, clicks, explanation, reader_zone(request), titles=await self._find_titles(principal, clicks)
+        )
         if is_partial(request):
             return refresh(request, part)
         return render(

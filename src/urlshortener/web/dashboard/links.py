@@ -230,10 +230,14 @@ class LinkPages:
         error: InvalidRequest | None = None,
     ) -> Response:
         zone, view = reader_zone(request), self._view(request, link)
-        clicks, history = await asyncio.gather(
-            self._clicks.read(view, link.code), self._links.history(principal, link.code, _CHANGES_ON_A_PAGE)
+        clicks, explanation, history = await asyncio.gather(
+            self._clicks.read(view, link.code),
+            self._clicks.explain(view, link.code),
+            self._links.history(principal, link.code, _CHANGES_ON_A_PAGE),
         )
-        part = render_clicks(view, clicks, zone, target_changes=find_target_changes(history.changes, clicks))
+        part = render_clicks(
+            view, clicks, explanation, zone, target_changes=find_target_changes(history.changes, clicks)
+        )
         if is_partial(request):
             return refresh(request, part)
         return render(
