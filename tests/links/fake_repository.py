@@ -186,6 +186,18 @@ class FakeLinkRepository:
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         raise NotImplementedError
 
+    async def created_tags(self, *, space: str = "") -> Sequence[str]:
+        raise NotImplementedError
+
+    async def create_tag(self, name: str, *, space: str = "") -> None:
+        raise NotImplementedError
+
+    async def rename_created_tag(self, old: str, new: str, *, space: str = "") -> None:
+        raise NotImplementedError
+
+    async def delete_created_tag(self, name: str, *, space: str = "") -> None:
+        raise NotImplementedError
+
     async def page(
         self, limit: int, after: PageCursor | None = None, selection: LinkFilter = ALL, sort: str = CREATED
     ) -> LinkPage:

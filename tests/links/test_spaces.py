@@ -130,3 +130,18 @@ async def test_a_cached_link_is_not_shown_in_another_space(links: LinkService) -
         assert await links.count_changes(TEAM, selected, disabling, HOSTS) == 1
     await links.delete_tag(ADMIN, "pets")
     assert dataclasses.replace(await links.get(TEAM, "cat"), updated_at=cat.updated_at) == cat
+
+
+async def test_each_space_has_its_own_tags_and_limit(links: LinkService, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("urlshortener.links.service.MAX_CREATED_TAGS", 2)
+    for principal in (ADMIN, TEAM):
+        for name in ("pets", "cats", "pets"):
+            await links.create_tag(principal, name)
+    with pytest.raises(InvalidRequest, match="At most 2 tags"):
+        await links.create_tag(TEAM, "dogs")
+    for name in ("pets", "cats"):
+        await links.rename_tag(TEAM, name, "animals")
+    await links.delete_tag(ADMIN, "animals")
+    await links.delete_tag(ADMIN, "cats")
+    assert await links.tags(TEAM) == [TagCount("animals", 0)]
+    assert await links.tags(ADMIN) == [TagCount("pets", 0)]

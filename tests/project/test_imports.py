@@ -81,6 +81,7 @@ _DRIVERS = {
         "links.sql_history",
         "links.sql_repository",
         "links.sql_selection",
+        "links.sql_tags",
     ),
     "alembic": ("database.migrations",),
     "argon2": ("accounts.passwords",),

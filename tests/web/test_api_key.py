@@ -113,6 +113,7 @@ def valid_request(method: str, path: str, code: str, id_: UUID) -> dict[str, Any
         ("PUT", "/api/v1/urls/{code}"): {"url": "https://example.com/new"},
         ("PATCH", "/api/v1/urls/{code}"): {"enabled": False},
         ("POST", "/api/v1/urls/changes"): {"codes": [code], "change": {"enabled": False}},
+        ("POST", "/api/v1/tags"): {"name": "new"},
         ("PATCH", "/api/v1/tags/{tag}"): {"name": f"new-{code}"},
         ("POST", "/api/v1/keys"): {"name": f"new {code}"},
         ("PATCH", "/api/v1/keys/{id}"): {"role": "viewer"},

@@ -151,6 +151,17 @@ async def test_a_tag_is_renamed_on_all_links_and_merged_with_an_existing_one(sho
     assert problem(invalid) == (422, "INVALID_BODY", "name")
 
 
+async def test_a_created_tag_exists_without_links(shortener: httpx.AsyncClient) -> None:
+    await created(shortener, code="ant", tags=["summer", "sale"])
+    for name, links in (("Autumn", 0), ("autumn", 0), ("summer", 1)):
+        answer = await shortener.post("/api/v1/tags", json={"name": name})
+        assert (answer.status_code, answer.json()) == (201, {"name": name.lower(), "links": links})
+    assert await tags(shortener) == {"summer": 1, "sale": 1, "autumn": 0}
+    await shortener.delete("/api/v1/urls/ant")
+    assert await tags(shortener) == {"summer": 0, "autumn": 0}
+    assert problem(await shortener.post("/api/v1/tags", json={"name": "a,b"})) == (422, "INVALID_BODY", "name")
+
+
 async def test_a_tag_is_removed_from_all_links(shortener: httpx.AsyncClient) -> None:
     await created(shortener, code="ant", tags=["summer", "sale"])
     for _ in range(2):

@@ -209,6 +209,15 @@ purged_links = Table(
     Index("purged_links_purged_at", "purged_at"),
 )
 
+# Tags that were created explicitly. They exist even if no link has them. The tags of a link are in `links.tags`.
+created_tags = Table(
+    "created_tags",
+    metadata,
+    Column("space", Bytewise, nullable=False),
+    Column("name", Bytewise, nullable=False),
+    PrimaryKeyConstraint("space", "name", name="created_tags_pkey"),
+)
+
 # The history of links. A change of a link increments its version, so the version identifies the change.
 link_changes = Table(
     "link_changes",

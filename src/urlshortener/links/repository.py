@@ -140,7 +140,23 @@ class LinkRepository(Protocol):
         ...
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
-        """Return at most `limit` tags, the most used tags first."""
+        """Return at most `limit` tags that links have, the most used tags first."""
+        ...
+
+    async def created_tags(self, *, space: str = "") -> Sequence[str]:
+        """Return the tags that were stored with `create_tag`, sorted by name."""
+        ...
+
+    async def create_tag(self, name: str, *, space: str = "") -> None:
+        """Store a tag, so that it exists even if no link has it. It may already exist."""
+        ...
+
+    async def rename_created_tag(self, old: str, new: str, *, space: str = "") -> None:
+        """Rename a tag if it was stored with `create_tag`. The new name may already exist. No link is changed."""
+        ...
+
+    async def delete_created_tag(self, name: str, *, space: str = "") -> None:
+        """Undo `create_tag`, if the tag exists. No link is changed."""
         ...
 
     async def page(

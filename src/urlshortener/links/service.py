@@ -51,6 +51,7 @@ MAX_NOTE_LENGTH = 4096
 _MAX_COMPARED = 100  # how many links with the same target are considered for reuse, newest first
 _OPTIONS = ["title", "note", "tags", "starts_at", "expires_at", "expired_url", "forward_query", "forward_path"]
 MAX_LISTED_TAGS = 1_000
+MAX_CREATED_TAGS = 1_000  # in each space; concurrent requests may exceed it slightly
 _LINKS_IN_A_STEP = 100  # validating them takes a few milliseconds
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
 
@@ -269,30 +270,53 @@ class LinkService:
         principal.require(Role.VIEWER)
         with timeout_as_unavailable():
             async with asyncio.timeout(PAGE_SECONDS):
-                return await self._repository.tags(MAX_LISTED_TAGS, space=principal.space)
+                used = await self._repository.tags(MAX_LISTED_TAGS, space=principal.space)
+                created = await self._repository.created_tags(space=principal.space)
+        names = {tag.name for tag in used}
+        return [*used, *(TagCount(name, 0) for name in created if name not in names)][:MAX_LISTED_TAGS]
+
+    async def create_tag(self, principal: Principal, name: str) -> TagCount:
+        """Create a tag that exists until it is deleted, even if no link has it. The tag may already exist.
+
+        Raises InvalidBody if the name is invalid, or if the space has too many such tags.
+        """
+        principal.require(Role.EDITOR)
+        name = normalise_tag(name, "name")
+        created = await self._repository.created_tags(space=principal.space)
+        if name not in created and len(created) >= MAX_CREATED_TAGS:
+            raise InvalidBody(f"At most {MAX_CREATED_TAGS:,} tags can be created. Delete another tag first.", "name")
+        links = await self.count(principal, LinkFilter(tag=name))
+        await self._repository.create_tag(name, space=principal.space)
+        return TagCount(name, links)
 
     async def rename_tag(self, principal: Principal, tag: str, name: str) -> int:
         """Rename a tag on all links. Return the number of changed links. Some links may already have the new tag.
 
-        Raises InvalidBody, Incomplete if there was not enough time for all links, or NotFound if no link has the old or
-        the new tag. After Incomplete or OutcomeUnknown, call this method again to change the remaining links.
+        Raises InvalidBody, Incomplete if there was not enough time for all links, or NotFound if neither tag exists.
+        After any Unavailable error, call this method again to change the remaining links.
         """
         principal.require(Role.EDITOR)
         old, new = normalise_tag(tag), normalise_tag(name, "name")
         changed = 0
         if old != new:
+            await self._repository.rename_created_tag(old, new, space=principal.space)
             change = BulkChange(add_tags=(new,), remove_tags=(old,))
             changed = await self._writer.change_tagged(
                 old, change, self._now(), space=principal.space, by=principal.name
             )
-        if not changed and not await self._repository.find_tagged(new, 1, space=principal.space):
+        if not changed and not await self._has_tag(principal.space, new):
             raise NotFound(Message("No link has this tag."))
         return changed
 
+    async def _has_tag(self, space: str, tag: str) -> bool:
+        is_created = tag in await self._repository.created_tags(space=space)
+        return is_created or bool(await self._repository.find_tagged(tag, 1, space=space))
+
     async def delete_tag(self, principal: Principal, tag: str) -> None:
-        """Remove a tag from all links. Raises InvalidBody, or Incomplete like `rename_tag`."""
+        """Delete a tag, and remove it from all links. Raises InvalidBody, or Incomplete like `rename_tag`."""
         principal.require(Role.EDITOR)
         tag = normalise_tag(tag)
+        await self._repository.delete_created_tag(tag, space=principal.space)
         change = BulkChange(remove_tags=(tag,))
         await self._writer.change_tagged(tag, change, self._now(), space=principal.space, by=principal.name)
 

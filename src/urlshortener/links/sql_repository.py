@@ -33,6 +33,7 @@ from urlshortener.links.sql_selection import (
     page_statements,
     sorting_statement,
 )
+from urlshortener.links.sql_tags import delete_tag, insert_tag, read_tags
 from urlshortener.links.target_url import is_safe_location
 from urlshortener.telemetry import LOG
 
@@ -356,6 +357,22 @@ class SqlLinkRepository:
 
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:
         return await self._database.read(lambda connection: read_history(connection, code, limit, before, space))
+
+    async def created_tags(self, *, space: str = "") -> Sequence[str]:
+        return await self._database.read(lambda connection: read_tags(connection, space))
+
+    async def create_tag(self, name: str, *, space: str = "") -> None:
+        await self._database.write(lambda connection: insert_tag(connection, self._database, space, name))
+
+    async def rename_created_tag(self, old: str, new: str, *, space: str = "") -> None:
+        async def work(connection: AsyncConnection) -> None:
+            if await delete_tag(connection, space, old):
+                await insert_tag(connection, self._database, space, new)
+
+        await self._database.write(work)
+
+    async def delete_created_tag(self, name: str, *, space: str = "") -> None:
+        await self._database.write(lambda connection: delete_tag(connection, space, name))
 
     async def find_created(self, first_key: str, last_key: str, *, space: str = "") -> Sequence[Link]:
         keys = idempotency_keys.c

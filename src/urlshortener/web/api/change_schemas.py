@@ -85,10 +85,19 @@ class ChangeResult:
     ]
 
 
+_TagName = Annotated[str, Field(description="1 to 64 characters, without commas.", examples=["summer"])]
+
+
+class TagCreate(RequestBody):
+    """A tag to create."""
+
+    name: _TagName
+
+
 class TagUpdate(RequestBody):
     """A new name for a tag."""
 
-    name: Annotated[str, Field(description="1 to 64 characters, without commas.", examples=["summer"])]
+    name: _TagName
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +110,7 @@ class Tag:
 
 @dataclass(frozen=True, slots=True)
 class TagList:
-    """The tags of all links. The tags with the most links are first."""
+    """All tags. Those with the most links are first."""
 
     items: list[Tag]
 

@@ -6,7 +6,7 @@ from starlette.responses import Response
 
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import normalise_tag
-from urlshortener.web.api.change_schemas import RenamedTag, Tag, TagList, TagUpdate
+from urlshortener.web.api.change_schemas import RenamedTag, Tag, TagCreate, TagList, TagUpdate
 from urlshortener.web.api.problem_schema import problems
 from urlshortener.web.api.route import api_router
 
@@ -19,11 +19,20 @@ def tags_router(links: LinkService) -> APIRouter:
 
     @router.get("", responses=problems(401, 422, 503))
     async def list_tags(request: Request) -> TagList:
-        """List the tags of all links, those with the most links first.
+        """List all tags, those with the most links first.
 
         The response has at most 1,000 tags.
         """
         return TagList([Tag(tag.name, tag.links) for tag in await links.tags(request.state.principal)])
+
+    @router.post("", status_code=201, responses=problems(400, 401, 413, 415, 422, 503))
+    async def create_tag(request: Request, body: TagCreate) -> Tag:
+        """Create a tag that exists even if no link has it.
+
+        The request can be repeated. Links can also get tags that were not created first.
+        """
+        tag = await links.create_tag(request.state.principal, body.name)
+        return Tag(tag.name, tag.links)
 
     @router.patch("/{tag:path}", responses=problems(400, 401, 404, 413, 415, 422, 503))
     async def rename_tag(request: Request, tag: str, body: TagUpdate) -> RenamedTag:
@@ -37,7 +46,7 @@ def tags_router(links: LinkService) -> APIRouter:
 
     @router.delete("/{tag:path}", status_code=204, response_class=Response, responses=problems(401, 422, 503))
     async def delete_tag(request: Request, tag: str) -> None:
-        """Remove a tag from all links.
+        """Delete a tag, and remove it from all links.
 
         After a 503 response, repeat the request to continue.
         """

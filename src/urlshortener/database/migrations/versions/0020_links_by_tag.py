@@ -3,7 +3,7 @@
 from alembic import op
 
 revision = "0020"
-down_revision = "0018"
+down_revision = "0019"
 
 _ADD = "INSERT OR IGNORE INTO links_search_tags SELECT value, new.rowid FROM json_each(new.tags);"
 _REMOVE = "DELETE FROM links_search_tags WHERE tag IN (SELECT value FROM json_each(old.tags)) AND link = old.rowid;"

@@ -1,0 +1,18 @@
+"""Add a table for tags that exist without links."""
+
+import sqlalchemy as sa
+from alembic import op
+
+from urlshortener.database.schema import Bytewise
+
+revision = "0019"
+down_revision = "0018"
+
+
+def upgrade() -> None:
+    op.create_table(
+        "created_tags",
+        sa.Column("space", Bytewise, nullable=False),
+        sa.Column("name", Bytewise, nullable=False),
+        sa.PrimaryKeyConstraint("space", "name", name="created_tags_pkey"),
+    )
