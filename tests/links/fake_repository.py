@@ -42,6 +42,7 @@ class FakeLinkRepository:
         self.held: dict[str, asyncio.Event] = {}
         self.poisoned: set[str] = set()  # codes that make a whole batch fail
         self.replica_is_behind = False
+        self.case_variants: set[str] = set()
         self.old_keys = 0  # the number of expired idempotency keys
         self.swept_before: list[datetime] = []
         self.busy = 0  # calls in progress
@@ -111,6 +112,9 @@ class FakeLinkRepository:
         found = {code: StoredLink(place[code], not self.replica_is_behind) for code in codes if code in place}
         await self._answered("find_many_on_replica")
         return found
+
+    async def find_case_variants(self) -> Collection[str]:
+        return self.case_variants
 
     async def change(self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "") -> Link | None:
         await self._called("change", [code])

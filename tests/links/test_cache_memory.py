@@ -50,7 +50,7 @@ def test_the_cache_stays_below_its_limit_and_reports_the_size_of_its_entries() -
     cache = cache_with_listener(50_000)
     chance = random.Random(7)
     for _ in range(5000):
-        code = str(chance.randrange(400))
+        code = chance.choice(("Ab", "AB")) + str(chance.randrange(200))
         match chance.randrange(4):
             case 0:
                 cache.remove(code)
@@ -63,6 +63,7 @@ def test_the_cache_stays_below_its_limit_and_reports_the_size_of_its_entries() -
     assert len(entries) == len(cache) > 20
     assert cache.bytes == sum(135 + len(code) + len(entry) for code, entry in entries.items())
     assert sorted(code for code in cache._ring if code) == sorted(entries)
+    assert sorted(b"".join(cache._spellings._buckets.values()).split()) == sorted(entries)
     assert len(cache._ring) == len(cache._marks) == len(entries) + len(cache._free_slots)
 
 

@@ -122,6 +122,7 @@ async def test_existing_codes_that_differ_only_in_case_keep_their_links(empty_da
         assert found == {**dict(zip(requested, requested, strict=True)), "cAT": "cat", "dog": "DOG"}
         together = await store.find_many(requested)
         assert {code: link.code for code, link in together.items()} == found
+        assert await store.find_case_variants() == {"CAT", "Cat", "Dog"}
         assert await store.delete("Dog", later())
 
 

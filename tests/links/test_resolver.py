@@ -846,3 +846,46 @@ async def test_a_bulk_create_that_was_not_sent_in_time_is_withdrawn(
     release.set()
     await asyncio.gather(*hanging, return_exceptions=True)
     assert "late" not in store.primary
+
+
+# other spellings during an outage
+
+
+@pytest.mark.parametrize(
+    ("cached", "requested", "expected"),
+    [
+        (["sale"], "SALE", "sale"),
+        (["SummerSale"], "summersale", "SummerSale"),
+        (["SummerSale"], "summer", None),
+        (["DOG"], "Dog", None),
+        (["Dog"], "DOG", None),
+        (["Dog"], "dog", None),
+        (["Dog", "DOG"], "dog", "DOG"),
+        (["Dog", "DOG"], "Dog", "Dog"),
+    ],
+)
+async def test_a_new_spelling_finds_its_cached_link_during_an_outage_but_never_another_link(
+    resolver: LinkResolver, store: FakeLinkRepository, cached: list[str], requested: str, expected: str | None
+) -> None:
+    store.case_variants.add("Dog")  # an earlier version has created both DOG and Dog
+    for code in cached:
+        store.primary[code] = a_link(code)
+        await resolver.resolve(code)
+    store.fail(OUTAGE, *READS)
+    if expected is None:
+        with pytest.raises(StoreUnavailable):
+            await resolver.resolve(requested)
+    else:
+        assert await resolver.resolve(requested) == store.primary[expected].destination
+        calls = len(store.calls)
+        assert await resolver.resolve(requested) == store.primary[expected].destination
+        assert len(store.calls) == calls, "once the outage is known, no request waits for the database"
+
+
+async def test_no_other_spelling_is_served_before_the_case_variants_are_read(store: FakeLinkRepository) -> None:
+    resolver = LinkResolver(store, cache_max_bytes=1 << 20, warm_links=0, stale_max=STALE_MAX)
+    store.primary["sale"] = a_link("sale")
+    await resolver.resolve("sale")
+    store.fail(OUTAGE, *READS)
+    with pytest.raises(StoreUnavailable):
+        await resolver.resolve("SALE")

@@ -115,6 +115,8 @@ LOOKUP_CODE = Grouping(case((links.c.is_case_variant, links.c.code), else_=func.
 """The code in lower case, so that links are found regardless of case. A code that is marked as a case variant is not
 converted, so its link is found only if the case matches."""
 Index("links_lookup_code", LOOKUP_CODE, unique=True)
+IS_CASE_VARIANT = links.c.is_case_variant.is_(True)  # few links
+Index("links_case_variants", links.c.code, postgresql_where=IS_CASE_VARIANT, sqlite_where=IS_CASE_VARIANT)
 
 _NOT_DELETED = links.c.deleted_at.is_(None)
 _CHANGED = links.c.version > 1

@@ -13,6 +13,7 @@ import msgspec
 
 from urlshortener.links.forwarding import append_query
 from urlshortener.links.link import Destination, Link, RedirectOptions
+from urlshortener.links.spellings import Spellings
 from urlshortener.links.target_url import MAX_TARGET_BYTES
 
 # How long an entry stays fresh if the process may have missed a change. This applies to links that were read from a
@@ -109,6 +110,7 @@ class LinkCache:
         self._free_slots: list[int] = []
         self._hand = 0
         self._aliases: dict[bytes, tuple[bytes, float]] = {}  # the code of the link, and when it was read
+        self._spellings = Spellings()
         self._reads: set[PendingRead] = set()
         self._changed = ExpiringSet(LIFE_SECONDS, MAX_CHANGED, clock)
         self._changed_before_loss: set[str] = set()
@@ -177,6 +179,11 @@ class LinkCache:
         self._marks[_slot(entry)] = 1
         held = self._decode(key, entry)
         return held if self._clock() < known_since + LIFE_SECONDS else replace(held, freshness=_NOT_FRESH)
+
+    def get_in_any_case(self, code: str) -> list[CachedLink]:
+        """Return the cached links whose code differs from this one at most in case, even if they are stale."""
+        keys = self._spellings.find(code.encode())
+        return [self._decode(key, entry) for key in keys if (entry := self._entries.get(key))]
 
     @contextmanager
     def reading(self) -> Iterator[PendingRead]:
@@ -320,6 +327,7 @@ class LinkCache:
             self._advance_hand()
 
     def _new_slot(self, code: bytes) -> int:
+        self._spellings.add(code)
         if self._free_slots:
             slot = self._free_slots.pop()
             self._ring[slot] = code
@@ -342,6 +350,7 @@ class LinkCache:
         entry = self._entries.pop(code, None)
         if entry is not None:
             slot = _slot(entry)
+            self._spellings.remove(code)
             self._ring[slot] = None
             self._free_slots.append(slot)
             self.bytes -= _bytes_of(code, entry)

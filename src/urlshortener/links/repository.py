@@ -70,6 +70,13 @@ class LinkRepository(Protocol):
         """
         ...
 
+    async def find_case_variants(self) -> Collection[str]:
+        """Return the codes that are only found with their exact spelling, because another code differs only in case.
+
+        Only earlier versions could create them, so the result never changes.
+        """
+        ...
+
     async def change(self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "") -> Link | None:
         """Change a link and notify every listener. Return None if the link does not exist or was deleted."""
         ...

@@ -69,7 +69,7 @@ class LinkResolver:
        did not have it in a query that began after the request arrived.
     3. If the lookup fails or takes longer than 100 ms, return a stale cache entry, if it was up to date within the last
        `stale_max`. During an outage, stale entries are returned immediately, and a lookup in the background tests once
-       a second whether the database is back.
+       a second whether the database is back. If the code is not cached, a link in another case can be used.
     4. Otherwise, raise StoreUnavailable within a second.
     """
 
@@ -91,6 +91,7 @@ class LinkResolver:
         self._replica = _batcher(self._read_replica)
         self._primary = _batcher(self._read_primary)
         self._primary_reads = 0
+        self._case_variants: Collection[str] | None = None  # None until they are read
         self._lookups: dict[str, Lookup] = {}
         self._outage_until = self._probe_at = clock()
         self._connected_once = asyncio.Event()
@@ -114,8 +115,9 @@ class LinkResolver:
         telemetry.CACHE_LINKS.set_function(lambda: len(self.cache))
         telemetry.LISTENER_CONNECTED.set_function(lambda: self.is_listening)
         warming = asyncio.create_task(self._warm())
-        self._tasks += [asyncio.create_task(self._listen()), asyncio.create_task(self._report()), warming]
-        await asyncio.wait((warming,), timeout=START_SECONDS)
+        variants = asyncio.create_task(self._load_case_variants())
+        self._tasks += [asyncio.create_task(self._listen()), asyncio.create_task(self._report()), warming, variants]
+        await asyncio.wait((warming, variants), timeout=START_SECONDS)
 
     async def stop(self) -> None:
         """Stop all background tasks. The repository stays open."""
@@ -139,9 +141,11 @@ class LinkResolver:
         if known is not None:
             return known
         held = self.cache.get(code)
+        if held is None and self._is_in_outage():
+            held = self._cached_in_other_case(code)
         if held is None:
             _ABSENT.inc()
-            return await self._wait_for_link(code, COLD_SECONDS)
+            return await self._resolve_uncached(code)
         _STALE.inc()
         if not self._may_be_served(held):
             return await self._wait_for_link(code, COLD_SECONDS)
@@ -166,6 +170,16 @@ class LinkResolver:
         return None if link is None or link.code != code or link.is_deleted else link
 
     # Lookups
+
+    async def _resolve_uncached(self, code: str) -> Destination | None:
+        """Look up a code. Other spellings are only searched after a failure, so that lookups do not become slower."""
+        try:
+            return await self._wait_for_link(code, COLD_SECONDS)
+        except StoreUnavailable:
+            held = self._cached_in_other_case(code)
+            if held is None or not self._may_be_served(held):
+                raise
+            return _stale(held)
 
     async def _wait_for_link(self, code: str, timeout_seconds: float) -> Destination | None:
         reads_at_arrival = self._primary_reads
@@ -260,6 +274,20 @@ class LinkResolver:
         return True
 
     # Outages of the database
+
+    def _cached_in_other_case(self, code: str) -> CachedLink | None:
+        """Return the cached link that the database would find for this spelling, if that is certain."""
+        variants = self._case_variants
+        if variants is None or code in variants:
+            return None
+        return next((held for held in self.cache.get_in_any_case(code) if held.destination.code not in variants), None)
+
+    async def _load_case_variants(self) -> None:
+        while self._case_variants is None:
+            try:
+                self._case_variants = await self._repository.find_case_variants()
+            except Unavailable:
+                await asyncio.sleep(PROBE_SECONDS)
 
     def _may_be_served(self, held: CachedLink) -> bool:
         return self._clock() - held.last_up_to_date_at <= self._stale_max_seconds

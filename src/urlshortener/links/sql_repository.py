@@ -13,7 +13,15 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.clock import utc_now
 from urlshortener.database.base import ChangeListener, Database, Insert, RowRefused, columns_of
-from urlshortener.database.schema import LOOKUP_CODE, idempotency_keys, link_changes, link_clicks, links, purged_links
+from urlshortener.database.schema import (
+    IS_CASE_VARIANT,
+    LOOKUP_CODE,
+    idempotency_keys,
+    link_changes,
+    link_clicks,
+    links,
+    purged_links,
+)
 from urlshortener.errors import CodeTaken, ExpiryInPast, Gone, InvalidRequest, InvalidUrl, KeyReused
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
@@ -218,6 +226,10 @@ class SqlLinkRepository:
     async def _find(self, connection: AsyncConnection, valid_codes: Collection[str]) -> Iterable[Link]:
         keys = {*valid_codes, *map(fold_case, valid_codes)}
         return await self._database.find(connection, Link, links, LOOKUP_CODE, keys)
+
+    async def find_case_variants(self) -> Collection[str]:
+        statement = select(links.c.code).where(IS_CASE_VARIANT)
+        return {row[0] for row in await self._database.read(partial(_all, statement=statement))}
 
     async def change(self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "") -> Link | None:
         values = {

@@ -1,4 +1,4 @@
-"""Add a table for tags that exist without links."""
+"""Add a table for tags that exist without links, and an index of the codes that migration 0009 has marked."""
 
 import sqlalchemy as sa
 from alembic import op
@@ -16,3 +16,5 @@ def upgrade() -> None:
         sa.Column("name", Bytewise, nullable=False),
         sa.PrimaryKeyConstraint("space", "name", name="created_tags_pkey"),
     )
+    where = sa.column("is_case_variant", sa.Boolean()).is_(True)
+    op.create_index("links_case_variants", "links", ["code"], postgresql_where=where, sqlite_where=where)
