@@ -1,5 +1,6 @@
 """The spaces of links, read from SQLite and from PostgreSQL."""
 
+import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,7 @@ from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.link_spaces import LinkSpaces
 from urlshortener.database.base import Database
 from urlshortener.errors import StoreUnavailable
+from urlshortener.events.event import AccessEvent
 from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.principal import Role, admin_of
 
@@ -61,10 +63,23 @@ async def test_while_there_is_one_space_links_need_no_query(
     assert not await spaces.has_other_spaces()
     fail(database, monkeypatch)
     assert await spaces.select("", ["cat", "unknown"]) == ["cat", "unknown"]
+    assert await spaces.of_events([AccessEvent("1", "cat", NOW)]) == {}
     with pytest.raises(StoreUnavailable):  # the key of a new space
         await spaces.select("team", ["cat"])
     with pytest.raises(StoreUnavailable):
         await LinkSpaces(database).select("", ["cat"])
+
+
+async def test_events_wait_until_their_space_can_be_read(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(link_spaces, "_CHECK_SECONDS", 0.01)
+    await add_space(database)
+    spaces = LinkSpaces(database)
+    with monkeypatch.context() as outage:
+        fail(database, outage)
+        finding = asyncio.create_task(spaces.of_events([AccessEvent("1", "ant", NOW)]))
+        await until(lambda: spaces.waiting_events == 1)
+    assert await finding == {"ant": "team"}
+    assert spaces.waiting_events == 0
 
 
 async def test_a_new_space_is_noticed(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -73,7 +88,7 @@ async def test_a_new_space_is_noticed(database: Database, monkeypatch: pytest.Mo
     assert not await spaces.has_other_spaces()
     async with running(spaces.check_regularly()):
         await add_space(database)
-        await until(lambda: spaces._has_other_spaces is True)
+        await until(lambda: spaces._other_spaces == ["team"])
 
 
 async def test_the_links_of_a_space_are_ranked_by_clicks(database: Database) -> None:

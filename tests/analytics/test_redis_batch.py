@@ -78,5 +78,5 @@ def test_all_numbers_of_a_run_are_removed_if_the_bitmap_in_the_reply_is_empty() 
 @pytest.mark.parametrize("code", ["cat@go.example", "a:1", "a b", "é" * 255, "🐈" * 255 + "@" + "d" * 253])
 def test_the_text_of_any_link_key_is_encoded_unchanged(code: str) -> None:
     batch = RedisBatch([access(EventId("epoch", number), code, NOON) for number in range(3)], RetryDetection())
-    ((_, _, _, encoded_code, count, *_),) = msgspec.msgpack.decode(batch.encode([]))[3]
+    ((_, _, _, _, encoded_code, count, *_),) = msgspec.msgpack.decode(batch.encode([]))[3]
     assert (encoded_code, count) == (code, 3)

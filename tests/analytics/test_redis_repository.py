@@ -282,7 +282,7 @@ async def test_two_versions_of_the_library_can_be_used_at_the_same_time(
 ) -> None:
     store = open_repository(address_of(redis_server, redis_database))
     await store.record([event(0)])
-    newer = LIBRARY.replace("_v5", "_v9")
+    newer = LIBRARY.replace("_v6", "_v9")
     redis_server.ask("FUNCTION", "LOAD", "REPLACE", newer)
     assert (await store.record([event(0), event(1)])).duplicates == 1
     both = redis_server.ask("FUNCTION", "LIST", "LIBRARYNAME", "shortener_counting_v*")
@@ -306,7 +306,7 @@ VALID_BATCH: list[Any] = [
     [["epoch", 0, 7, 7]],
     ["foreign"],
     [["1:2", "1:2", ["request"]]],
-    [[9, 0, {"1DE": 1}, "cat", 1, 0, 1, ",visitor", {"1DE": 1}]],
+    [[9, 0, "", {"1DE": 1}, "cat", 1, 0, 1, ",visitor", {"1DE": 1}]],
     [["epoch", "host", 7, 0, 1, 7]],
     [600, 1000],
 ]
@@ -335,21 +335,22 @@ def with_element(number: int, part: object) -> list[object]:
         with_element(2, [["1:2", "1:2", ["request", ""]]]),
         with_element(2, [["1:2", "1:2", [5]]]),
         with_element(2, [["1:2", "", ["request"]]]),
-        with_element(3, [[9, 0, {}, "cat", 1, 0, 1]]),
-        with_element(3, [[9, -1, {}]]),
-        with_element(3, [[9, 0, "1DE"]]),
-        with_element(3, [[9, 0, {}, "cat", 1, 0, 1, ""]]),
-        with_element(3, [[9, 0, {}, "cat", 1, 0, 1, "", "1DE"]]),
-        with_element(3, [[9, 0, {}, "cat", 1, 0, 1, "", {"": 1}]]),
-        with_element(3, [[9, 0, {}, "cat", 1, 0, 1, "", {"1DE": -1}]]),
-        with_element(3, [[-9, 0, {}, "cat", 1, 0, 1, ""]]),
-        with_element(3, [[9, 0, {}, "", 1, 0, 1, "", {}]]),
-        with_element(3, [[9, 0, {}, "cat", "one", 0, 1, "", {}]]),
-        with_element(3, [[9, 0, {}, "cat", 1.5, 0, 1, "", {}]]),
-        with_element(3, [[9, 0, {}, "cat", 1, -1, 1, "", {}]]),
-        with_element(3, [[9, 0, {}, "cat", 1, 0, 2**52, "", {}]]),
-        with_element(3, [[9, 0, {}, "cat", 1, 0, 1, "visitor", {}]]),
-        with_element(3, [[9, 0, {}, "cat", 1, 0, 1, 5, {}]]),
+        with_element(3, [[9, 0, "", {}, "cat", 1, 0, 1]]),
+        with_element(3, [[9, -1, "", {}]]),
+        with_element(3, [[9, 0, "", "1DE"]]),
+        with_element(3, [[9, 0, "", {}, "cat", 1, 0, 1, ""]]),
+        with_element(3, [[9, 0, "", {}, "cat", 1, 0, 1, "", "1DE"]]),
+        with_element(3, [[9, 0, "", {}, "cat", 1, 0, 1, "", {"": 1}]]),
+        with_element(3, [[9, 0, "", {}, "cat", 1, 0, 1, "", {"1DE": -1}]]),
+        with_element(3, [[-9, 0, "", {}, "cat", 1, 0, 1, ""]]),
+        with_element(3, [[9, 0, "", {}, "", 1, 0, 1, "", {}]]),
+        with_element(3, [[9, 0, "", {}, "cat", "one", 0, 1, "", {}]]),
+        with_element(3, [[9, 0, "", {}, "cat", 1.5, 0, 1, "", {}]]),
+        with_element(3, [[9, 0, "", {}, "cat", 1, -1, 1, "", {}]]),
+        with_element(3, [[9, 0, "", {}, "cat", 1, 0, 2**52, "", {}]]),
+        with_element(3, [[9, 0, "", {}, "cat", 1, 0, 1, "visitor", {}]]),
+        with_element(3, [[9, 0, "", {}, "cat", 1, 0, 1, 5, {}]]),
+        with_element(3, [[9, 0, {}, {}]]),
         with_element(4, ["far"]),
         with_element(4, [["epoch", "host", 7, 2, 1, 7]]),
         with_element(5, [600]),
@@ -365,9 +366,9 @@ async def test_an_invalid_batch_changes_nothing(
     packed = msgspec.msgpack.encode(batch)
     try:
         with pytest.raises(StoreUnavailable):
-            await connection.read(("FCALL", "shortener_count_v5", 0, packed))
+            await connection.read(("FCALL", "shortener_count_v6", 0, packed))
         assert await connection.read(("DBSIZE",)) == [1], "the only key is the counter that every batch increases"
-        good = ("FCALL", "shortener_count_v5", 0, msgspec.msgpack.encode(VALID_BATCH))
+        good = ("FCALL", "shortener_count_v6", 0, msgspec.msgpack.encode(VALID_BATCH))
         known = [[b"epoch", 7, 7, b"\x01"], [b"foreign"], [b"request"]]
         assert await connection.read(good, good) == [[0], known]
     finally:

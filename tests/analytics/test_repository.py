@@ -11,11 +11,12 @@ from random import Random
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from tests.analytics.accesses import access
 from tests.local_servers.redis import Redis
 from urlshortener.analytics.access_record import Access, RetryDetection, day_number, to_microseconds
-from urlshortener.analytics.day_record import ALL_LINKS, MAX_VALUES, TOP_LINKS, DayClicks, quarter_hours
+from urlshortener.analytics.day_record import ALL_LINKS, MAX_VALUES, TOP_LINKS, DayClicks, in_space, quarter_hours
 from urlshortener.analytics.redis.connection import RedisClient, RedisServer
 from urlshortener.analytics.redis.repository import RedisAnalytics
 from urlshortener.analytics.repository import AnalyticsRepository, LinkStats
@@ -473,6 +474,15 @@ async def test_a_day_record_contains_clicks_bots_and_visitors(stats: AnalyticsRe
     await record(stats, event(3, visitor="ann"), event(4, visitor="bob"), event(5, visitor="bob", at=NOON - DAY))
     found = await record_of_day(stats)
     assert (found["8c"], found["8b"], found["8v"]) == (5, 1, 2)
+
+
+async def test_each_space_has_its_own_records_of_all_links(stats: AnalyticsRepository) -> None:
+    of_team = [replace(event(number, "ant", visitor=str(number)), space="top") for number in (1, 2)]
+    await record(stats, event(0, "cat", visitor="ann"), *of_team)
+    for space, code, clicks in (("", "cat", 1), ("top", "ant", 2)):
+        found = await record_of_day(stats, in_space(ALL_LINKS, space))
+        assert (found["8c"], found["8v"], found["2Chrome"]) == (clicks, clicks, clicks)
+        assert await record_of_day(stats, in_space(TOP_LINKS, space)) == {f"7{code}": clicks}
 
 
 async def test_there_is_a_day_record_of_all_links_together(stats: AnalyticsRepository) -> None:

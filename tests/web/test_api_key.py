@@ -22,9 +22,13 @@ from tests.web.test_links_api import created, problem
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
+from urlshortener.analytics.access_record import AccessReader
 from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.link_spaces import LinkSpaces
+from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.database.sqlite import SqliteDatabase
+from urlshortener.events.event import AccessEvent
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.service import NewLink
 from urlshortener.principal import ADMIN, Role, admin_of
@@ -171,8 +175,6 @@ async def test_every_operation_accepts_exactly_the_roles_that_it_needs_in_their_
                     expected = {403}
                 elif resource == "people":  # they belong to the first space
                     expected = {404} if space_of_key else {200, 201, 204}
-                elif "/summary" in path:  # all links together
-                    expected = {404} if space or space_of_key else {200}
                 elif space == space_of_key or "{" not in path:
                     expected = {200, 201, 204}
                 else:
@@ -183,6 +185,28 @@ async def test_every_operation_accepts_exactly_the_roles_that_it_needs_in_their_
                     assert await links.service.get(owner, code) == link, (method, path)
                     assert key in await keys.list(owner)
     await database.close()
+
+
+async def test_counts_of_all_links_include_only_the_space_of_the_key(
+    links: Links, stats: SqliteAnalytics, archive: DayArchive, clock: Clock, readiness: Readiness, sessions: Sessions
+) -> None:
+    database = sessions._database
+    keys = ApiKeys(database, clock)
+    _, secret = await keys.create(admin_of("team"), "a key", Role.VIEWER)
+    for space, code in (("", "cat"), ("team", "ant")):
+        await links.service.create(admin_of(space), NewLink("https://example.com/", code), OwnHosts((), ()))
+    events = [AccessEvent(str(number), code, clock.at) for number, code in enumerate(("cat", "ant", "ant"))]
+    await stats.record(await AccessReader(Locations(), find_spaces=LinkSpaces(database).of_events).read_all(events))
+    analytics = open_analytics(stats, archive, links.resolver.resolve_exactly, clock, database)
+    app = analytics.app(readiness, auth=ApiKeyAuth(API_KEY, keys))
+    paths = "/summary", "/summary/series", "/summary/breakdown?by=source", "?start=2026-11-23"
+    for key, code, clicks in ((API_KEY, "cat", 1), (secret, "ant", 2)):
+        async with client_for(app, api_key=key) as client:
+            summary, series, sources, top = [(await client.get(f"/api/v1/analytics{path}")).json() for path in paths]
+            assert (await client.get("/api/v1/analytics/%23:team/series")).status_code == 404
+        assert summary["access_count"] == series["items"][-1]["count"] == sources["total"] == clicks
+        assert ([link["code"] for link in top["items"]], top["total"]) == ([code], 1)
+    assert await analytics.explainer.count_today() == (3, 0)
 
 
 async def test_the_key_is_not_read_from_the_query(app: Any) -> None:

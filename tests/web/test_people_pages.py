@@ -163,6 +163,7 @@ async def test_only_admins_see_live_counts_of_several_spaces(
     for role, status in {Role.EDITOR: 404, Role.ADMIN: 200}.items():
         await sign_in(visitor, people, role)
         assert (await visitor.get("/ui/live")).status_code == status
+        assert (await visitor.get("/ui/clicks")).status_code == 200
 
 
 async def test_the_pages_offer_only_what_the_role_allows(visitor: httpx.AsyncClient, people: People) -> None:

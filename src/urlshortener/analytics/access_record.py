@@ -1,7 +1,7 @@
 """Converts access events to the fields that the analytics stores need, without personal data."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import lru_cache
@@ -13,6 +13,7 @@ from urlshortener.analytics.bots import is_bot
 from urlshortener.analytics.dimensions import values_of
 from urlshortener.analytics.locations import Locations
 from urlshortener.events.event import AccessEvent, EventId
+from urlshortener.principal import FIRST_SPACE
 
 QUARTER_HOUR_US = 900 * 1_000_000
 VISITOR_BYTES = 8
@@ -41,6 +42,7 @@ class Access(msgspec.Struct, frozen=True, gc=False):
     visitor: bytes | None  # hash with VISITOR_BYTES; the same for all accesses of a visitor to this link on one day
     request: bytes | None  # hash of request id and code, with REQUEST_BYTES
     values: Sequence[str]  # see `values_of` in analytics/dimensions.py; empty for bots
+    space: str = FIRST_SPACE  # of the link
 
     @property
     def quarter_hour(self) -> int:
@@ -49,21 +51,32 @@ class Access(msgspec.Struct, frozen=True, gc=False):
 
 
 class AccessReader:
-    """Converts each event to an Access. Days begin at midnight in `zone`."""
+    """Converts each event to an Access. Days begin at midnight in `zone`.
 
-    def __init__(self, locations: Locations, zone: tzinfo = UTC) -> None:
+    `find_spaces` returns the spaces of the events' links by code. It may leave out links of the first space.
+    """
+
+    def __init__(
+        self,
+        locations: Locations,
+        zone: tzinfo = UTC,
+        find_spaces: Callable[[Sequence[AccessEvent]], Awaitable[Mapping[str, str]]] | None = None,
+    ) -> None:
+        self._find_spaces = find_spaces
         self._locations = locations
         self._zone = zone
 
     async def read_all(self, events: Sequence[AccessEvent]) -> list[Access]:
         """Read a batch in short steps, so that other tasks can run in between."""
+        spaces = await self._find_spaces(events) if self._find_spaces else {}
+        read = (lambda event: self.read(event, spaces.get(event.code, FIRST_SPACE))) if spaces else self.read
         accesses: list[Access] = []
         for start in range(0, len(events), _EVENTS_IN_A_STEP):
-            accesses += map(self.read, events[start : start + _EVENTS_IN_A_STEP])
+            accesses += map(read, events[start : start + _EVENTS_IN_A_STEP])
             await asyncio.sleep(0)
         return accesses
 
-    def read(self, event: AccessEvent) -> Access:
+    def read(self, event: AccessEvent, space: str = FIRST_SPACE) -> Access:
         bot = is_bot(event.user_agent)
         at_us = to_microseconds(event.at)
         return Access(
@@ -75,6 +88,7 @@ class AccessReader:
             None if event.visitor is None else _hash_visitor(event.visitor),
             _hash_request(event),
             () if bot else values_of(event, self._locations),
+            space,
         )
 
 

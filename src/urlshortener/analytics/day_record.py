@@ -41,7 +41,7 @@ class DayClicks(msgspec.Struct, frozen=True, gc=False):
 NO_CLICKS = DayClicks()
 
 ALL_LINKS = "#"
-"""Used instead of a code for the record of all links together. No code contains this character."""
+"""Used instead of a code for the record of all links of a space (see `in_space`). No code contains this character."""
 TOP_LINKS = "#top"
 """Used instead of a code for the record of the most clicked links of a day."""
 
@@ -59,6 +59,11 @@ _MIN_VALUES = 50  # a dimension may have this many values even in a larger recor
 _UNBOUNDED = ("0", "5")  # source and city: dimensions with any number of values
 TOP_LINKS_KEPT = 1000
 """The record of TOP_LINKS is reduced to this many links when it has more than twice as many."""
+
+
+def in_space(name: str, space: str) -> str:
+    """The name of the record ALL_LINKS or TOP_LINKS of a space. The names alone stand for the first space."""
+    return f"{name}:{space}" if space else name
 
 
 def quarter_hour_keys(quarter_hour: int, day: int, *, is_bot: bool) -> list[str]:

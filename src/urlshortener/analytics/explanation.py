@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Protocol
 
-from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.repository import AnalyticsRepository, LinkStats
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import NotFound, StoreUnavailable
@@ -98,7 +97,7 @@ class CountExplainer:
         Raises StoreUnavailable if the counts cannot be read.
         """
         today = self._analytics.period(self._analytics.today)
-        counted = (await self._analytics.period_stats_of([ALL_LINKS], today))[ALL_LINKS].access_count
+        counted = await self._analytics.count_all_spaces(today)
         return counted, await self._waiting()
 
     async def explain(self, code: str) -> Explanation:

@@ -12,9 +12,12 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from urlshortener.database.base import Database
 from urlshortener.database.schema import api_keys, link_clicks, links
 from urlshortener.errors import Unavailable
+from urlshortener.events.event import AccessEvent
 from urlshortener.principal import FIRST_SPACE
+from urlshortener.telemetry import LOG
 
 _CHECK_SECONDS = 1.0
+NEW_SPACE_SECONDS = 2 * _CHECK_SECONDS  # after this time, every process that reaches the database knows a new space
 _CODES_IN_QUERY = 1_000
 _MAX_KNOWN_CODES = 100_000  # about 15 MB
 
@@ -23,14 +26,15 @@ class LinkSpaces:
     """Reads the spaces of links from the links database.
 
     As long as there is only the first space, its links need no query. Otherwise, the space of each link is read once,
-    because links never change their space. Every method raises StoreUnavailable if the database does not answer and the
+    because links never change their space. Methods raise StoreUnavailable if the database does not answer and the
     space of a link is not known yet.
     """
 
     def __init__(self, database: Database) -> None:
         self._database = database
-        self._has_other_spaces: bool | None = None  # None if this was not read yet
+        self._other_spaces: Sequence[str] | None = None  # None if they were not read yet
         self._known: dict[str, str] = {}
+        self.waiting_events = 0  # how many events are waiting in `of_events`
 
     async def check_regularly(self) -> None:
         """Check every second whether there are other spaces, until cancelled.
@@ -44,9 +48,29 @@ class LinkSpaces:
 
     async def has_other_spaces(self) -> bool:
         """Return whether links may belong to other spaces than the first."""
-        if self._has_other_spaces is None:
+        return len(await self.names()) > 1
+
+    async def names(self) -> Sequence[str]:
+        """Return all spaces."""
+        if self._other_spaces is None:
             await self._check()
-        return bool(self._has_other_spaces)
+        return [FIRST_SPACE, *(self._other_spaces or ())]
+
+    async def of_events(self, events: Sequence[AccessEvent]) -> Mapping[str, str]:
+        """Return the spaces of the events' links by code, or nothing if there is only the first space.
+
+        Instead of raising StoreUnavailable, wait for the database. After an error, the events would be delivered again
+        and again, and finally become dead letters.
+        """
+        self.waiting_events += len(events)
+        try:
+            while True:
+                with suppress(Unavailable):
+                    return await self._find({event.code for event in events}) if await self.has_other_spaces() else {}
+                LOG.warning("spaces_unknown")
+                await asyncio.sleep(_CHECK_SECONDS)
+        finally:
+            self.waiting_events -= len(events)
 
     async def select(self, space: str, codes: Sequence[str]) -> Sequence[str]:
         """Return the codes whose links belong to a space. Codes without a link belong to the first space."""
@@ -67,11 +91,9 @@ class LinkSpaces:
         return [code for (code,) in codes], int(total)
 
     async def _check(self) -> None:
-        """Check whether there is an API key for another space. Without one, nobody can create a link there."""
-        if not self._has_other_spaces:  # keys are never deleted
-            statement = select(api_keys.c.id).where(api_keys.c.space != FIRST_SPACE).limit(1)
-            rows = await self._database.read(partial(_all, statement=statement))
-            self._has_other_spaces = bool(rows)
+        """Read which other spaces have API keys. Only keys can create links there, and keys are never deleted."""
+        statement = select(api_keys.c.space).where(api_keys.c.space != FIRST_SPACE).distinct()
+        self._other_spaces = [space for (space,) in await self._database.read(partial(_all, statement=statement))]
 
     async def _find(self, codes: Collection[str]) -> Mapping[str, str]:
         found = {code: self._known[code] for code in codes if code in self._known}

@@ -10,6 +10,7 @@ from datetime import UTC, date, datetime, timedelta, tzinfo
 from urlshortener.analytics.access_record import DAYS_OPEN, date_of, day_number, day_of, quarter_hours_between
 from urlshortener.analytics.day_archive import DayArchive, Retention, next_month
 from urlshortener.analytics.day_record import (
+    ALL_LINKS,
     BOTS,
     CLICKS,
     LINK,
@@ -18,6 +19,7 @@ from urlshortener.analytics.day_record import (
     VISITORS,
     DayClicks,
     DayRecord,
+    in_space,
     quarter_hours,
     sum_records,
 )
@@ -118,13 +120,14 @@ class AnalyticsService:
         if is_link_key(code) and not await self._spaces.select(space, [code]):
             raise _not_found()
 
-    async def check_all_links(self, space: str) -> None:
-        """Raise NotFound if not all links belong to this space: ALL_LINKS includes the clicks of every space."""
-        if space != FIRST_SPACE or await self._spaces.has_other_spaces():
-            raise NotFound(
-                "The counts of all links together are only available while there is a single space. Request the counts"
-                " of single links."
-            )
+    async def has_other_spaces(self) -> bool:
+        """Return whether there are other spaces than the first."""
+        return await self._spaces.has_other_spaces()
+
+    async def count_all_spaces(self, period: Period) -> int:
+        """Return the clicks on the links of all spaces in a period, including those of bots."""
+        names = [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
+        return sum(stats.access_count for stats in (await self.period_stats_of(names, period)).values())
 
     async def only_in(self, space: str, codes: Sequence[str]) -> Sequence[str]:
         """Return the codes whose links belong to a space."""
@@ -228,12 +231,13 @@ class AnalyticsService:
         """Rank the links in a space by their clicks in a period.
 
         Return a page of their codes, and the number of codes on all pages. The ranking includes a link if it was among
-        the 1,000 most clicked links of all spaces on a day or in a merged month.
+        the 1,000 most clicked links of its space on a day or in a merged month.
         """
-        clicks = sum_records(record for _, record in await self._records(TOP_LINKS, period))
+        clicks = sum_records(record for _, record in await self._records(in_space(TOP_LINKS, space), period))
         links = sorted((-count, key[1:]) for key, count in clicks.items() if key[0] == LINK)
-        codes = await self._spaces.select(space, [code for _, code in links])
-        return codes[offset : offset + limit], len(codes)
+        page = [code for _, code in links[offset : offset + limit]]
+        # Earlier versions ranked the links of all spaces in the record of the first one.
+        return await self._spaces.select(space, page), len(links)
 
     async def top_links(self, period: Period, limit: int) -> Mapping[str, int]:
         """Return how often people followed the most clicked links of the first space, by code, most clicks first."""

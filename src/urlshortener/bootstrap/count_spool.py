@@ -1,6 +1,7 @@
 """Counts the events that are left in a spool, while no service is running."""
 
 import asyncio
+from contextlib import suppress
 
 from urlshortener.analytics.access_record import AccessReader
 from urlshortener.analytics.consumer import AccessConsumer
@@ -18,9 +19,19 @@ async def count_spool(settings: Settings) -> None:
 
     Raises StoreUnavailable if this takes more than 10 minutes.
     """
+    database = backends.open_database(settings, is_shared=True)
+    try:
+        spaces, find_spaces = backends.open_link_spaces(database), None
+        with suppress(StoreUnavailable):  # a backup may have a schema from before API keys and spaces
+            find_spaces = spaces.of_events if await spaces.has_other_spaces() else None
+        await _count(settings, AccessReader(Locations(settings.geo_database), settings.timezone, find_spaces))
+    finally:
+        await database.close()
+
+
+async def _count(settings: Settings, reader: AccessReader) -> None:
     spool = backends.open_spool(settings)
     analytics = backends.open_analytics(settings)
-    reader = AccessReader(Locations(settings.geo_database), settings.timezone)
     consumer = AccessConsumer(backends.open_source(settings, spool), analytics, reader, utc_now)
     counting = asyncio.create_task(consumer.run())
     try:

@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
+from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS, in_space
 from urlshortener.analytics.repository import AnalyticsRepository
 from urlshortener.bootstrap import backends
 from urlshortener.bootstrap.backup import finish_interrupted_restore
@@ -45,9 +45,11 @@ async def move(source: Settings, target: Settings, progress: Progress) -> Mappin
         stack.push_async_callback(old.close)
         stack.push_async_callback(new.close)
         await _archive_closed_days(old, old_links)
+        spaces = await backends.open_link_spaces(old_links).names()
+        sums = [in_space(name, space) for space in spaces for name in (ALL_LINKS, TOP_LINKS)]
         await new.begin_load()
-        await _copy_counts(old, new, progress)
-        counted = await _compare_counts(old, new)
+        await _copy_counts(old, new, sums, progress)
+        counted = await _compare_counts(old, new, sums)
         rows = await copy_tables(old_links, new_links, progress)
         await new.end_load()
         return {**rows, "links with clicks": counted}
@@ -80,8 +82,10 @@ async def _archive_closed_days(analytics: AnalyticsRepository, database: Databas
     await analytics.move_closed_days(backends.open_day_archive(database).save)
 
 
-async def _copy_counts(source: AnalyticsRepository, target: AnalyticsRepository, progress: Progress) -> None:
-    await target.load(await source.export([ALL_LINKS, TOP_LINKS]))
+async def _copy_counts(
+    source: AnalyticsRepository, target: AnalyticsRepository, sums: Sequence[str], progress: Progress
+) -> None:
+    await target.load(await source.export(sums))
     offset = 0
     while codes := await _codes(source, offset):
         await target.load(await source.export(codes))
@@ -89,9 +93,9 @@ async def _copy_counts(source: AnalyticsRepository, target: AnalyticsRepository,
         progress("links with clicks", offset)
 
 
-async def _compare_counts(source: AnalyticsRepository, target: AnalyticsRepository) -> int:
+async def _compare_counts(source: AnalyticsRepository, target: AnalyticsRepository, sums: Sequence[str]) -> int:
     """Return the number of links with clicks. Raise InvalidRequest if a count differs."""
-    codes: Sequence[str] = [ALL_LINKS, TOP_LINKS]
+    codes = sums
     offset = 0
     while codes:
         expected, found = await source.export(codes), await target.export(codes)

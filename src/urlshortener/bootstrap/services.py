@@ -120,7 +120,8 @@ class Services:
         if stores.analytics is not None:
             analytics, source = stores.analytics, backends.open_source(settings, stores.spool)
             locations, zone = self.locations, settings.timezone
-            consumer = AccessConsumer(source, analytics, AccessReader(locations, zone), utc_now)
+            reader = AccessReader(locations, zone, stores.link_spaces.of_events)
+            consumer = AccessConsumer(source, analytics, reader, utc_now)
             readiness.checks["events"] = lambda: _state(source.is_connected)
             readiness.checks["stats"] = lambda: _state(consumer.is_store_available)
             self.explainer = self._explainer(analytics, source, readiness)
@@ -150,7 +151,7 @@ class Services:
             try:
                 delayed = await self._stores.delayed_clicks.total()
             except Unavailable:
-                delayed = 0
+                delayed = self._stores.link_spaces.waiting_events
             if not delayed and not source.is_connected:
                 return None
             return max(delayed, await count_waiting(analytics))  # the same clicks may be included in both

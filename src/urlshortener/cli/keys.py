@@ -1,10 +1,12 @@
 """`urlshortener keys`: create, list and revoke API keys, directly in the links database."""
 
 import argparse
+import asyncio
 from datetime import datetime, tzinfo
 from uuid import UUID
 
 from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.analytics.link_spaces import NEW_SPACE_SECONDS
 from urlshortener.bootstrap import backends
 from urlshortener.clock import utc_now
 from urlshortener.errors import ConfigError, InvalidBody
@@ -38,6 +40,8 @@ async def _create(keys: ApiKeys, settings: Settings, arguments: argparse.Namespa
     except ValueError as error:
         raise InvalidBody(str(error)) from None
     _, secret = await keys.create(admin_of(arguments.space), arguments.name, Role(arguments.role), end)
+    if arguments.space:  # until the services know the space, they would count its clicks for the first one
+        await asyncio.sleep(NEW_SPACE_SECONDS)
     print(secret)
     return 0
 

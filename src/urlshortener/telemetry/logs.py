@@ -65,6 +65,7 @@ EVENTS: Mapping[str, str] = {
     "dead_letter_not_kept": "A message could not be moved to the dead letters and stays in the spool.",
     # analytics
     "counting_paused": "The analytics store does not accept writes.",
+    "spaces_unknown": "Counting waits for the links database, because there are several spaces.",
     "counted_again": "Redis may have lost the counts of some events. They are sent to Redis again.",
     "counts_missing": "The number of recorded events that are not counted has changed.",
     "breakdown_deleted": "Redis is nearly full, so the breakdown of a day was deleted. The totals are not affected.",

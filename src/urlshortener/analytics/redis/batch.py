@@ -69,7 +69,7 @@ class RedisBatch:
         """Return the argument of the Redis function. Its format is described in functions/batch.lua."""
         seen = set(self._known_requests)
         requests: defaultdict[int, list[str]] = defaultdict(list)
-        sections: defaultdict[tuple[int, int], defaultdict[str, list[Access]]]
+        sections: defaultdict[tuple[int, int, str], defaultdict[str, list[Access]]]
         sections = defaultdict(lambda: defaultdict(list))
         self.retries, detects_retries = 0, self._retry_detection.window_seconds > 0
         for access in self._accesses():
@@ -80,13 +80,13 @@ class RedisBatch:
                     continue
                 seen.add(request)
                 requests[access.at_us // _PART_US * _SHARDS + access.request[-1] % _SHARDS].append(request)
-            sections[access.quarter_hour, access.day][access.code].append(access)
+            sections[access.quarter_hour, access.day, access.space][access.code].append(access)
         return msgspec.msgpack.encode(
             [
                 [block for epoch, numbers in self._numbered.items() for block in _blocks(epoch, sorted(numbers))],
                 list(self._foreign),
                 [_request_group(position, group) for position, group in requests.items()],
-                [self._section(*time, sections[time]) for time in sorted(sections)],
+                [self._section(*key, sections[key]) for key in sorted(sections)],
                 epoch_updates,
                 [self._retry_detection.window_seconds, self._retry_detection.max_requests],
             ]
@@ -95,9 +95,9 @@ class RedisBatch:
     def _accesses(self) -> Iterator[Access]:
         return chain(chain.from_iterable(batch.values() for batch in self._numbered.values()), self._foreign.values())
 
-    def _section(self, quarter_hour: int, day: int, by_code: Mapping[str, Sequence[Access]]) -> list[Any]:
-        """The sums of the accesses in one quarter-hour, for all links together and for each link."""
-        section: list[Any] = [quarter_hour, day, _count_values(chain.from_iterable(by_code.values()))]
+    def _section(self, quarter_hour: int, day: int, space: str, by_code: Mapping[str, Sequence[Access]]) -> list[Any]:
+        """The sums of the accesses in one quarter-hour and space, for all links together and for each link."""
+        section: list[Any] = [quarter_hour, day, space, _count_values(chain.from_iterable(by_code.values()))]
         for code, accesses in by_code.items():
             section += (
                 code,

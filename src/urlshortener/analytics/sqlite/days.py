@@ -17,6 +17,7 @@ from urlshortener.analytics.day_record import (
     DayClicks,
     DayRecord,
     add_values,
+    in_space,
     quarter_hour_keys,
     update_top_links,
 )
@@ -58,15 +59,19 @@ def count_days(
     connection: sqlite3.Connection, accesses: Sequence[Access], new_visitors: Mapping[DayAndCode, int]
 ) -> None:
     """Add accesses of open days to the records of their links, and to the records ALL_LINKS and TOP_LINKS."""
-    by_day: defaultdict[int, list[Access]] = defaultdict(list)
+    groups: defaultdict[tuple[int, str], list[Access]] = defaultdict(list)
     for access in accesses:
-        by_day[access.day].append(access)
-    for day, of_day in by_day.items():
-        _count_day(connection, day, of_day, new_visitors)
+        groups[access.day, access.space].append(access)
+    for (day, space), group in groups.items():
+        _count_day(connection, day, space, group, new_visitors)
 
 
 def _count_day(
-    connection: sqlite3.Connection, day: int, accesses: Sequence[Access], new_visitors: Mapping[DayAndCode, int]
+    connection: sqlite3.Connection,
+    day: int,
+    space: str,
+    accesses: Sequence[Access],
+    new_visitors: Mapping[DayAndCode, int],
 ) -> None:
     by_code: defaultdict[str, list[Access]] = defaultdict(list)
     for access in accesses:
@@ -80,10 +85,11 @@ def _count_day(
         records = {code: _add(stored[code], by_code[code], visitors[code], size=len(stored[code])) for code in step}
         connection.execute(_STORE, (day, to_json(records)))
         clicks |= {code: record[CLICKS] for code, record in records.items()}
-    stored = _read_records(connection, day, [ALL_LINKS, TOP_LINKS])
-    sums = {ALL_LINKS: _add(stored[ALL_LINKS], accesses, sum(visitors.values()))}
-    if update_top_links(top_links := _decode_record(stored[TOP_LINKS]), clicks):
-        sums[TOP_LINKS] = top_links
+    all_name, top_name = in_space(ALL_LINKS, space), in_space(TOP_LINKS, space)
+    stored = _read_records(connection, day, [all_name, top_name])
+    sums = {all_name: _add(stored[all_name], accesses, sum(visitors.values()))}
+    if update_top_links(top_links := _decode_record(stored[top_name]), clicks):
+        sums[top_name] = top_links
     connection.execute(_STORE, (day, to_json(sums)))
 
 

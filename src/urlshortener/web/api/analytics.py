@@ -12,7 +12,7 @@ from fastapi import APIRouter, Depends, Query
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.analytics.day_record import ALL_LINKS
+from urlshortener.analytics.day_record import ALL_LINKS, in_space
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.service import AnalyticsService, Period, PeriodStats
 from urlshortener.analytics.time_series import parse_zone
@@ -66,6 +66,12 @@ class AnalyticsRoute(ApiRoute):
         return handle_analytics_request
 
 
+async def _all_links(request: Request) -> str:
+    """Return the name under which all links in the principal's space are counted together."""
+    return in_space(ALL_LINKS, request.state.principal.space)
+
+
+_AllLinks = Annotated[str, Depends(_all_links)]
 _Codes = Annotated[list[str] | None, Query(max_length=100, description="Only these links, in this order.")]
 _FirstDay = Annotated[date | None, Query(description="First day. Default: 30 days before the end.")]
 _EndDay = Annotated[date | None, Query(description="The day after the last day. Default: tomorrow.")]
@@ -80,10 +86,6 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         if (code := request.path_params.get("code")) is not None:
             await analytics.check_link(request.state.principal.space, code)
 
-    async def check_all_links(request: Request) -> None:
-        """Reject a request for all links together if there are several spaces."""
-        await analytics.check_all_links(request.state.principal.space)
-
     router = APIRouter(
         prefix=PATH,
         tags=["analytics"],
@@ -91,7 +93,6 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         generate_unique_id_function=openapi.operation_id,
         dependencies=[Depends(check_link)],
     )
-    of_all_links = [Depends(check_all_links)]
 
     @router.get("", responses=problems(401, 422, 503))
     async def list_analytics(
@@ -120,21 +121,23 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         links = await _find_links(analytics, codes, period)
         return LinkAnalyticsPage(sorted(links, key=lambda link: -link.access_count), total)
 
-    @router.get("/summary", dependencies=of_all_links, responses=problems(401, 404, 422, 503))
-    async def get_summary(start: _FirstDay = None, end: _EndDay = None) -> Summary:
+    @router.get("/summary", responses=problems(401, 422, 503))
+    async def get_summary(all_links: _AllLinks, start: _FirstDay = None, end: _EndDay = None) -> Summary:
         """Get the total counts of all links in a period."""
-        stats = await _compare(analytics, [ALL_LINKS], analytics.period(start, end))
-        return Summary.of(analytics.now(), *stats[ALL_LINKS])
+        stats = await _compare(analytics, [all_links], analytics.period(start, end))
+        return Summary.of(analytics.now(), *stats[all_links])
 
-    @router.get("/summary/series", dependencies=of_all_links, responses=problems(401, 404, 422, 503))
-    async def get_summary_series(query: Annotated[SeriesQuery, Depends()]) -> Series:
+    @router.get("/summary/series", responses=problems(401, 422, 503))
+    async def get_summary_series(all_links: _AllLinks, query: Annotated[SeriesQuery, Depends()]) -> Series:
         """Get the total counts of all links by hour or day."""
-        return await _find_series(analytics, ALL_LINKS, query)
+        return await _find_series(analytics, all_links, query)
 
-    @router.get("/summary/breakdown", dependencies=of_all_links, responses=problems(401, 404, 422, 503))
-    async def get_summary_breakdown(by: _By, start: _FirstDay = None, end: _EndDay = None) -> Breakdown:
+    @router.get("/summary/breakdown", responses=problems(401, 422, 503))
+    async def get_summary_breakdown(
+        all_links: _AllLinks, by: _By, start: _FirstDay = None, end: _EndDay = None
+    ) -> Breakdown:
         """Get the clicks on all links by source, country, browser, system, device or city. Bots are not included."""
-        return Breakdown.of(by, await analytics.breakdown(ALL_LINKS, analytics.period(start, end)))
+        return Breakdown.of(by, await analytics.breakdown(all_links, analytics.period(start, end)))
 
     @router.get("/{code}", responses=problems(401, 404, 422, 503))
     async def get_analytics(code: str, start: _FirstDay = None, end: _EndDay = None) -> LinkAnalytics:

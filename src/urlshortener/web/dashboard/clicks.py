@@ -24,7 +24,6 @@ from urlshortener.analytics.service import AnalyticsService, Breakdown, Period, 
 from urlshortener.analytics.time_series import Interval
 from urlshortener.errors import InvalidParameter, NotFound, Unavailable
 from urlshortener.messages import Message
-from urlshortener.principal import FIRST_SPACE
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import chart
 
@@ -189,8 +188,7 @@ class ClicksReader:
     async def read(self, view: View, subject: str | LinkGroup) -> Clicks | None:
         """Return the clicks of an existing link, of a group or of ALL_LINKS. Return None while they cannot be read.
 
-        Raises InvalidParameter for dates that are in the future or whose counts have been deleted, and NotFound for
-        ALL_LINKS if there are several spaces.
+        Raises InvalidParameter for dates that are in the future or whose counts have been deleted.
         """
         period, before = self._periods(view, subject)
         try:
@@ -204,8 +202,6 @@ class ClicksReader:
         return await self._explainer.describe(code) if view.is_explained else []
 
     async def _read(self, view: View, subject: str | LinkGroup, period: Period, before: Period | None) -> Clicks:
-        if subject == ALL_LINKS:
-            await self._analytics.check_all_links(FIRST_SPACE)  # the pages show no other space
         interval: Interval = "hour" if period.end - period.start == _DAY and view.value is None else "day"
         link = subject if isinstance(subject, str) and subject != ALL_LINKS else None
         series, breakdown, stats, top_links = await asyncio.gather(

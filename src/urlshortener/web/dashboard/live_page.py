@@ -11,7 +11,8 @@ from starlette.responses import Response
 
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import Unavailable
+from urlshortener.errors import NotFound, Unavailable
+from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.chart import HEIGHT, bars
 from urlshortener.web.dashboard.render import reader_zone, render
@@ -61,8 +62,8 @@ class LivePage:
 
         The counts include all spaces. If there are several, only admins may see them. Others get NotFound.
         """
-        if not principal.has(Role.ADMIN):
-            await self._analytics.check_all_links(principal.space)
+        if not principal.has(Role.ADMIN) and await self._analytics.has_other_spaces():
+            raise NotFound(Message("This page includes the clicks of other spaces, so only admins can open it."))
         loop_time = asyncio.get_running_loop().time()
         if self._reading is None or (self._reading.done() and loop_time - self._read_at > _KEPT_SECONDS):
             self._reading, self._read_at = asyncio.ensure_future(self._read(loop_time)), loop_time

@@ -38,13 +38,14 @@ local function check_values(values)
     end
 end
 
--- section: the accesses of one quarter-hour, as [quarter-hour, day, values of all links, code, count, bots, last access
--- in microseconds, visitors, values, code, …]. Each code occurs once.
+-- section: the accesses of one quarter-hour and space, as [quarter-hour, day, space, values of all links, code, count,
+-- bots, last access in microseconds, visitors, values, code, …]. Each code occurs once.
 local function check_section(section)
-    if not is_integer(section[1], MAX_NUMBER) or not is_integer(section[2], MAX_NUMBER) or #section % 6 ~= 3 then
+    if not is_integer(section[1], MAX_NUMBER) or not is_integer(section[2], MAX_NUMBER)
+        or type(section[3]) ~= 'string' or #section % 6 ~= 4 then
         fail()
     end
-    check_values(section[3])
+    check_values(section[4])
     for i = FIRST_LINK, #section, 6 do
         local visitors = section[i + 4]
         if not is_text(section[i]) or not is_integer(section[i + 1], MAX_NUMBER)

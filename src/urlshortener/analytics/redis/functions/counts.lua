@@ -154,10 +154,15 @@ local function add_to_record(packed, totals, values, size)
     return record
 end
 
+-- The name of the record ALL_LINKS or TOP_LINKS of a space.
+local function in_space(name, space)
+    return space == '' and name or name .. ':' .. space
+end
+
 -- Update the record of TOP_LINKS. Its key '7' is a threshold: links with at most this many clicks may be missing.
 -- clicks: {code -> all clicks of the link on this day}
-local function update_top_links(key, clicks)
-    local packed = redis.call('HGET', key, TOP_LINKS)
+local function update_top_links(key, name, clicks)
+    local packed = redis.call('HGET', key, name)
     local top, has_changed = packed and cmsgpack.unpack(packed) or {}, false
     for code, count in pairs(clicks) do
         if count > (top['7'] or 0) then
@@ -180,7 +185,7 @@ local function update_top_links(key, clicks)
             top[links[i]] = nil
         end
     end
-    redis.call('HSET', key, TOP_LINKS, cmsgpack.pack(top))
+    redis.call('HSET', key, name, cmsgpack.pack(top))
 end
 
 -- new_visitors: for each link of the section, how many of its visitors are new on this day
@@ -216,15 +221,16 @@ local function count_day(section, new_visitors)
         end
         redis.call('HSET', key, unpack(fields))
     end)
-    local all = add_to_record(redis.call('HGET', key, ALL_LINKS), total, section[3], 0)
-    redis.call('HSET', key, ALL_LINKS, cmsgpack.pack(all))
-    update_top_links(key, clicks)
+    local all_links = in_space(ALL_LINKS, section[3])
+    local all = add_to_record(redis.call('HGET', key, all_links), total, section[4], 0)
+    redis.call('HSET', key, all_links, cmsgpack.pack(all))
+    update_top_links(key, in_space(TOP_LINKS, section[3]), clicks)
     if is_new then
         redis.call('EXPIREAT', key, (day + DAYS_KEPT) * 86400)
     end
 end
 
--- section: the accesses of one quarter-hour, see check_section in batch.lua
+-- section: the accesses of one quarter-hour and space, see check_section in batch.lua
 local function count_section(section, today)
     local day, keys, new_visitors = section[2], {}, {}
     for i = FIRST_LINK, #section, 6 do
@@ -269,7 +275,7 @@ local function strip(_, arguments)
                 has_values = true
             end
         end
-        if has_values and found[i] ~= ALL_LINKS then
+        if has_values and found[i]:sub(1, 1) ~= ALL_LINKS then
             redis.call('HSET', key, found[i], cmsgpack.pack(kept))
             stripped = stripped + 1
         end

@@ -1,4 +1,4 @@
-#!lua name=shortener_counting_v5
+#!lua name=shortener_counting_v6
 
 -- Counts accesses. Each batch is counted by one function call, which is atomic on the master and on its replicas.
 --
@@ -44,7 +44,7 @@ local SPAN_DAYS = 32 -- days in one hash of v4's quarter-hours
 local MAX_NUMBER = 2 ^ 48
 local SNAPSHOT_SECONDS = 60 -- see EpochProgress in analytics/gaps.py
 local SLICE = 1000 -- Lua's stack limits the number of arguments of one command
-local FIRST_LINK = 4 -- position of the first link in a section, see check_section
+local FIRST_LINK = 5 -- position of the first link in a section, see check_section
 local VISITOR = 8 -- length of a visitor: a comma and seven characters of a hash
 local DAYS_KEPT = 31 -- maximum. Closed days move to the links database earlier, unless it is unavailable
 local MAX_VALUES = 200 -- for each link, day and dimension
