@@ -126,6 +126,19 @@ async def test_existing_codes_that_differ_only_in_case_keep_their_links(empty_da
         assert await store.delete("Dog", later())
 
 
+async def test_a_link_with_an_empty_expired_url_is_repaired(empty_database: EmptyDatabase) -> None:
+    async def create(connection: AsyncConnection) -> None:
+        await connection.run_sync(create_schema, "0018")
+        new = draft("cat")
+        values = {"id": new.id, "code": new.code, "target": new.target, "expired_url": ""}
+        await connection.execute(sa.insert(links).values(**values, created_at=NOW, updated_at=NOW, touched_at=NOW))
+
+    await empty_database.do(create)
+    await empty_database.migrate()
+    async with opened(SqlLinkRepository(empty_database.connect())) as store:
+        assert (await store.find_many(["cat"]))["cat"].expired_url is None
+
+
 async def test_a_migration_fails_if_the_database_is_unreachable() -> None:
     unreachable = Servers((("127.0.0.1", 1),), "app", "secret", "links")
     with pytest.raises(StoreUnavailable):

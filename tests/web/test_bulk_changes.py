@@ -182,3 +182,12 @@ async def test_all_links_that_a_key_has_created_are_disabled_together(
 async def test_a_creator_with_nul_is_rejected(shortener: httpx.AsyncClient) -> None:
     body = {"filter": {"created_by": "\0"}, "change": {"enabled": False}}
     assert problem(await shortener.post(CHANGES, json=body)) == (422, "INVALID_PARAMETER", "created_by")
+
+
+async def test_an_empty_expired_url_means_that_there_is_none(shortener: httpx.AsyncClient) -> None:
+    await created(shortener, code="ant", expired_url="")
+    for code in ("bee", "cat"):
+        await created(shortener, code=code, expired_url="https://example.com/over")
+    await shortener.patch("/api/v1/urls/bee", json={"expired_url": ""})
+    await changed(shortener, codes=["cat"], change={"expired_url": ""})
+    assert [link["expired_url"] for link in (await shortener.get("/api/v1/urls")).json()["items"]] == [None] * 3

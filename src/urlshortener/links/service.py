@@ -405,7 +405,7 @@ class LinkService:
             "note": lambda note: _check_text(note, "note", MAX_NOTE_LENGTH),
             "tags": normalise_tags,
             "starts_at": _in_utc,
-            "expired_url": lambda url: url and self._check_url(url, own_hosts, "expired_url"),
+            "expired_url": lambda url: self._check_expired_url(url, own_hosts),
             "forward_query": _check_forward_query,
         }
         values = {
@@ -426,7 +426,7 @@ class LinkService:
         expires_at = change.expires_at if isinstance(change.expires_at, Unchanged) else _future(change.expires_at, now)
         expired_url = change.expired_url
         if not isinstance(expired_url, Unchanged):
-            expired_url = expired_url and self._check_url(expired_url, own_hosts, "expired_url")
+            expired_url = self._check_expired_url(expired_url, own_hosts)
         return dataclasses.replace(
             change, expires_at=expires_at, expired_url=expired_url, add_tags=add_tags, remove_tags=remove_tags
         )
@@ -465,7 +465,7 @@ class LinkService:
             "note": _check_text(new.note, "note", MAX_NOTE_LENGTH),
             "tags": normalise_tags(new.tags or ()) or None,
             "starts_at": _in_utc(new.starts_at),
-            "expired_url": new.expired_url and self._check_url(new.expired_url, own_hosts, "expired_url"),
+            "expired_url": self._check_expired_url(new.expired_url, own_hosts),
             "forward_query": new.forward_query and _check_forward_query(new.forward_query),
             "forward_path": new.forward_path,
         }
@@ -484,6 +484,10 @@ class LinkService:
             body_digest=idempotency_keys.digest(target, new.code, expires_at, **sent) if key else b"",
             **sent,
         )
+
+    def _check_expired_url(self, url: str | None, own_hosts: OwnHosts) -> str | None:
+        """Like `_check_url`, but an empty text means that there is no URL."""
+        return self._check_url(url, own_hosts, "expired_url") if url else None
 
     def _check_url(self, url: str, own_hosts: OwnHosts, field: str = "url") -> str:
         """Return the normalised URL. Raises InvalidUrl if it is invalid or blocked, or leads to this service."""

@@ -18,3 +18,5 @@ def upgrade() -> None:
     )
     where = sa.column("is_case_variant", sa.Boolean()).is_(True)
     op.create_index("links_case_variants", "links", ["code"], postgresql_where=where, sqlite_where=where)
+    # Earlier versions could store an empty URL, and then treated the link as missing.
+    op.execute("UPDATE links SET expired_url = NULL WHERE expired_url = ''")
