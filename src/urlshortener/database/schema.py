@@ -115,6 +115,8 @@ LOOKUP_CODE = Grouping(case((links.c.is_case_variant, links.c.code), else_=func.
 """The code in lower case, so that links are found regardless of case. A code that is marked as a case variant is not
 converted, so its link is found only if the case matches."""
 Index("links_lookup_code", LOOKUP_CODE, unique=True)
+IS_CASE_VARIANT = links.c.is_case_variant.is_(True)  # few links
+Index("links_case_variants", links.c.code, postgresql_where=IS_CASE_VARIANT, sqlite_where=IS_CASE_VARIANT)
 
 _NOT_DELETED = links.c.deleted_at.is_(None)
 _CHANGED = links.c.version > 1
@@ -207,6 +209,15 @@ purged_links = Table(
     Column("purged_at", UtcTime(), nullable=False),
     PrimaryKeyConstraint("code", name="purged_links_pkey"),
     Index("purged_links_purged_at", "purged_at"),
+)
+
+# Tags that were created explicitly. They exist even if no link has them. The tags of a link are in `links.tags`.
+created_tags = Table(
+    "created_tags",
+    metadata,
+    Column("space", Bytewise, nullable=False),
+    Column("name", Bytewise, nullable=False),
+    PrimaryKeyConstraint("space", "name", name="created_tags_pkey"),
 )
 
 # The history of links. A change of a link increments its version, so the version identifies the change.

@@ -13,7 +13,15 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.clock import utc_now
 from urlshortener.database.base import ChangeListener, Database, Insert, RowRefused, columns_of
-from urlshortener.database.schema import LOOKUP_CODE, idempotency_keys, link_changes, link_clicks, links, purged_links
+from urlshortener.database.schema import (
+    IS_CASE_VARIANT,
+    LOOKUP_CODE,
+    idempotency_keys,
+    link_changes,
+    link_clicks,
+    links,
+    purged_links,
+)
 from urlshortener.errors import CodeTaken, ExpiryInPast, Gone, InvalidRequest, InvalidUrl, KeyReused
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
@@ -33,6 +41,7 @@ from urlshortener.links.sql_selection import (
     page_statements,
     sorting_statement,
 )
+from urlshortener.links.sql_tags import delete_tag, insert_tag, read_tags
 from urlshortener.links.target_url import is_safe_location
 from urlshortener.messages import Message
 from urlshortener.telemetry import LOG
@@ -221,6 +230,10 @@ class SqlLinkRepository:
         keys = {*valid_codes, *map(fold_case, valid_codes)}
         return await self._database.find(connection, Link, links, LOOKUP_CODE, keys)
 
+    async def find_case_variants(self) -> Collection[str]:
+        statement = select(links.c.code).where(IS_CASE_VARIANT)
+        return {row[0] for row in await self._database.read(partial(_all, statement=statement))}
+
     async def change(self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "") -> Link | None:
         values = {
             field.name: value
@@ -359,6 +372,22 @@ class SqlLinkRepository:
 
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:
         return await self._database.read(lambda connection: read_history(connection, code, limit, before, space))
+
+    async def created_tags(self, *, space: str = "") -> Sequence[str]:
+        return await self._database.read(lambda connection: read_tags(connection, space))
+
+    async def create_tag(self, name: str, *, space: str = "") -> None:
+        await self._database.write(lambda connection: insert_tag(connection, self._database, space, name))
+
+    async def rename_created_tag(self, old: str, new: str, *, space: str = "") -> None:
+        async def work(connection: AsyncConnection) -> None:
+            if await delete_tag(connection, space, old):
+                await insert_tag(connection, self._database, space, new)
+
+        await self._database.write(work)
+
+    async def delete_created_tag(self, name: str, *, space: str = "") -> None:
+        await self._database.write(lambda connection: delete_tag(connection, space, name))
 
     async def find_created(self, first_key: str, last_key: str, *, space: str = "") -> Sequence[Link]:
         keys = idempotency_keys.c
