@@ -14,6 +14,7 @@ from bench.harness.services import Service
 from tests.end_to_end.systems import migrate
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
+from urlshortener.analytics.sqlite.schema import open_file
 
 TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
@@ -46,6 +47,12 @@ _ORDERS_AND_TOTALS = {
     "total of a tag": f"tag={_TAG}&total=true",
     "total of a search that matches every link": "q=newsletter&total=true",
 }
+_KEEP_DAYS_IN_STATS = """
+INSERT INTO stats.day_values SELECT day, code, json_patch(days.clicks, coalesce(quarter_hours.clicks, '{}'))
+FROM link_days days LEFT JOIN link_quarter_hours quarter_hours USING (code, day);
+DELETE FROM link_days;
+DELETE FROM link_quarter_hours;
+"""
 
 
 def measure(run: Run) -> None:
@@ -89,6 +96,9 @@ def _with_sqlite(run: Run, count: int) -> Service:
     links.fill_sqlite(path, count)
     with contextlib.closing(sqlite3.connect(path)) as connection:
         connection.executescript(";".join(_tags_and_clicks()))
+        open_file(path.with_name("stats.db"), 0)[0].close()
+        connection.execute("ATTACH ? AS stats", (str(path.with_name("stats.db")),))
+        connection.executescript(_KEEP_DAYS_IN_STATS)
     return run.start(service, what="urlshortener run")
 
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
-from datetime import date, timedelta
+from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 
 import msgspec
@@ -15,6 +15,7 @@ from tests.local_servers.redis import Redis
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.day_record import DayClicks, DayRecord
+from urlshortener.analytics.maintenance import archive_days
 from urlshortener.analytics.redis.connection import RedisClient, RedisServer
 from urlshortener.analytics.redis.repository import RedisAnalytics
 from urlshortener.analytics.repository import AnalyticsRepository
@@ -126,6 +127,21 @@ async def test_only_closed_days_move_from_sqlite_to_the_archive(archive: DayArch
     await repository.clean_up(now)
     try:
         await check_move(repository, archive, day_number(now))
+    finally:
+        await repository.close()
+
+
+async def test_sqlite_keeps_closed_days_until_they_can_be_merged(archive: DayArchive, tmp_path: Path) -> None:
+    clicked, first, last = datetime(2030, 1, 31, tzinfo=UTC), day(2030, 1, 1), day(2030, 1, 31)
+    repository = SqliteAnalytics(tmp_path / "stats.db", retention=timedelta(days=400), clock=lambda: clicked)
+    try:
+        await repository.record([access("event", "cat", clicked, CHROME, "84.200.1.0")])
+        for age, kept, archived in ((59, [last], []), (60, [], [(last, 1)]), (61, [], [(first, 1)])):
+            now = clicked + timedelta(days=age)
+            await repository.clean_up(now)
+            await archive_days(repository, archive, now.date(), RETENTION)
+            assert list(await repository.days("cat", first, last)) == kept
+            assert [(at, record["1DE"]) for at, record in await find(archive, "cat", first, last)] == archived
     finally:
         await repository.close()
 

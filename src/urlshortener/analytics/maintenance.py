@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import date, datetime, timedelta
 
+from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.locations import Locations
@@ -50,11 +51,18 @@ async def archive_days_regularly(
     """
     while True:
         try:
-            await repository.move_closed_days(archive.save)
-            await archive.clean_up(today(), retention)
+            await archive_days(repository, archive, today(), retention)
         except Unavailable:
             LOG.info("tidy_postponed")
         await asyncio.sleep(_ARCHIVE_SECONDS)
+
+
+async def archive_days(repository: AnalyticsRepository, archive: DayArchive, today: date, retention: Retention) -> None:
+    """Move closed days to the archive, and clean it up. SQLite keeps a day until a part of its record expires."""
+    oldest = day_number(today - min(retention.days, retention.quarter_hours))
+    # Move a day one day before it can be merged into its month. After the merge, the move must not be repeated.
+    await repository.move_closed_days(archive.save, may_keep_from=oldest + 1)
+    await archive.clean_up(today, retention)
 
 
 async def save_clicks_regularly(

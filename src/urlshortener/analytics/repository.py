@@ -156,10 +156,13 @@ class AnalyticsRepository(Protocol):
         """
         ...
 
-    async def move_closed_days(self, save: Callable[[int, Mapping[str, DayRecord]], Awaitable[None]]) -> None:
+    async def move_closed_days(
+        self, save: Callable[[int, Mapping[str, DayRecord]], Awaitable[None]], may_keep_from: int | None = None
+    ) -> None:
         """Pass the records of each closed day to `save`, and then delete them from this store.
 
         A day is closed when it can no longer receive events. `save` is called several times for a day with many links.
+        A store on disk keeps the day `may_keep_from` and all later ones. A store in memory ignores this argument.
         """
         ...
 

@@ -206,7 +206,9 @@ class RedisAnalytics:
                 counts |= _quarter_hours_of_day(span * _SPAN_DAYS + int(day), packed)
         return {quarter_hour: count for quarter_hour, count in counts.items() if quarter_hour in quarter_hours}
 
-    async def move_closed_days(self, save: Callable[[int, Mapping[str, DayRecord]], Awaitable[None]]) -> None:
+    async def move_closed_days(
+        self, save: Callable[[int, Mapping[str, DayRecord]], Awaitable[None]], may_keep_from: int | None = None
+    ) -> None:
         ((seconds, _),) = await self._client.read(("TIME",))
         today = int(seconds) // _DAY_SECONDS
         # Wait one more day before moving a closed day. Otherwise, a batch counted around midnight might still change

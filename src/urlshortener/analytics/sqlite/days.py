@@ -1,5 +1,6 @@
-"""Stores the records of open days in SQLite. An open day may still receive events."""
+"""Stores the records of open and closed days in SQLite, until they are old enough to be merged into months."""
 
+import math
 import sqlite3
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
@@ -51,7 +52,8 @@ WHERE day IN (SELECT value FROM json_each(?)) AND code IN (SELECT value FROM jso
 """
 _OLDEST_CLOSED_DAY = """
 SELECT day, code, clicks FROM day_values
-WHERE day = (SELECT min(day) FROM day_values) AND day < (SELECT first_open_day FROM summary) ORDER BY code LIMIT ?
+WHERE day = (SELECT min(day) FROM day_values) AND day < (SELECT first_open_day FROM summary) AND day < ?
+ORDER BY code LIMIT ?
 """
 
 
@@ -146,9 +148,14 @@ def find_clicks(
     return found
 
 
-def find_closed_day(connection: sqlite3.Connection, limit: int) -> tuple[int, Mapping[str, DayRecord]] | None:
-    """Return the oldest closed day and up to `limit` of its records, by code. Return None if no closed day is left."""
-    rows = connection.execute(_OLDEST_CLOSED_DAY, (limit,)).fetchall()
+def find_closed_day(
+    connection: sqlite3.Connection, limit: int, before: int | None
+) -> tuple[int, Mapping[str, DayRecord]] | None:
+    """Return the oldest closed day and up to `limit` of its records, by code. Return None if no closed day is left.
+
+    With `before`, only earlier days are considered.
+    """
+    rows = connection.execute(_OLDEST_CLOSED_DAY, (math.inf if before is None else before, limit)).fetchall()
     return (rows[0][0], {code: msgspec.json.decode(text) for _, code, text in rows}) if rows else None
 
 

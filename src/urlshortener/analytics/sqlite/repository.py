@@ -186,8 +186,10 @@ class SqliteAnalytics:
             await self._query(_QUARTER_HOURS, first_day, last_day, code, quarter_hours.start, quarter_hours.stop)
         )
 
-    async def move_closed_days(self, save: Callable[[int, Mapping[str, DayRecord]], Awaitable[None]]) -> None:
-        while closed := await self._read(lambda connection: find_closed_day(connection, _MOVED_ROWS)):
+    async def move_closed_days(
+        self, save: Callable[[int, Mapping[str, DayRecord]], Awaitable[None]], may_keep_from: int | None = None
+    ) -> None:
+        while closed := await self._read(lambda connection: find_closed_day(connection, _MOVED_ROWS, may_keep_from)):
             day, records = closed
             await save(day, records)
             await self._write(partial(delete_records, day=day, last_code=list(records)[-1]))
@@ -197,7 +199,8 @@ class SqliteAnalytics:
         if not codes:
             return
         today = day_number(self._clock())
-        first_day = today - max(self._retention, EPOCH_RETENTION).days
+        ((oldest_record,),) = await self._query("SELECT min(day) FROM day_values")
+        first_day = min(oldest_record or today, today - max(self._retention, EPOCH_RETENTION).days)
         days = to_json(list(range(first_day, today + 2)))  # the clock of a shortener may be ahead
         await self._write(lambda connection: _delete_links(connection, to_json(list(codes)), days))
 

@@ -12,7 +12,7 @@ from urlshortener.analytics.repository import LinkCounts, LinkStats
 from urlshortener.analytics.sqlite.deduplication import to_json
 from urlshortener.errors import InvalidRequest
 
-_DAYS = 31  # older records have moved to the links database
+_DAYS = 31  # closed days are moved to the links database before an export
 _RECORDS = """
 SELECT code, day, clicks FROM day_values
 WHERE day IN (SELECT value FROM json_each(?)) AND code IN (SELECT value FROM json_each(?))
