@@ -24,6 +24,12 @@ SIGN_IN_LINK_LIFETIME = timedelta(hours=1)
 SESSION_LIFETIME = timedelta(days=30)
 _MAX_USER_AGENT_LENGTH = 512
 
+_WITH_ROLES = (
+    select(sessions.c.digest, sessions.c.person_id, people.c.email, memberships.c.role)
+    .outerjoin(people, people.c.id == sessions.c.person_id)
+    .outerjoin(memberships, and_(memberships.c.person_id == people.c.id, memberships.c.space == FIRST_SPACE))
+)
+
 
 @dataclass(frozen=True, slots=True)
 class Session:
@@ -82,12 +88,7 @@ class Sessions:
 
     async def find(self, token: str) -> Principal | None:
         """Return the user of a session with their current role, or None if no valid session has this token."""
-        statement = (
-            select(sessions.c.digest, sessions.c.person_id, people.c.email, memberships.c.role)
-            .outerjoin(people, people.c.id == sessions.c.person_id)
-            .outerjoin(memberships, and_(memberships.c.person_id == people.c.id, memberships.c.space == FIRST_SPACE))
-            .where(sessions.c.digest.in_((self._digest(token), digest_of(token))), *self._is_valid())
-        )
+        statement = _WITH_ROLES.where(sessions.c.digest.in_((self._digest(token), digest_of(token))), *self._is_valid())
         found = await self._database.read(lambda connection: _first(connection, statement))
         if found is None or (found.person_id and not found.role):
             return None

@@ -227,8 +227,8 @@ class AnalyticsService:
         """Return the counts of existing links, by code."""
         found: dict[str, PeriodStats] = {}
         for code, records in (await self._records_of(codes, period)).items():
-            total = sum_records(record for _, record in records)
-            found[code] = PeriodStats(code, period, total[CLICKS], total[BOTS], total[VISITORS])
+            totals = (sum(record.get(key, 0) for _, record in records) for key in (CLICKS, BOTS, VISITORS))
+            found[code] = PeriodStats(code, period, *totals)
         return found
 
     async def top_of_period(self, space: str, period: Period, limit: int, offset: int) -> tuple[Sequence[str], int]:

@@ -286,7 +286,7 @@ def _select(item: type, table: Table, key: ColumnElement[str]) -> Select[Any]:
 
 def _in_newest_links(condition: ColumnElement[bool], count: int, before: datetime | None) -> ColumnElement[bool]:
     """Restrict a condition to the newest links, so that they are read in order until there are enough matches."""
-    end = literal_column("'infinity'") if before is None else before  # with two bounds, the planner expects few rows
+    end = before or literal_column("'infinity'", UtcTime())  # with two bounds, the planner expects few rows
     is_listed = and_(links.c.deleted_at.is_(None), links.c.created_at <= end)
     newest = select(links.c.created_at).where(is_listed).order_by(links.c.created_at.desc()).limit(count).subquery()
     start = select(func.min(newest.c.created_at)).scalar_subquery()

@@ -6,6 +6,7 @@ nullable or have a default, and a column may only be dropped if the previous ver
 
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
+from functools import cache
 from typing import Any
 
 import msgspec
@@ -183,6 +184,7 @@ def searched_fields(source: FromClause) -> list[ColumnElement[str]]:
     return [type_coerce(field, Text) for field in (target, source.c.title, source.c.tags, source.c.code)]
 
 
+@cache
 def searched_text() -> ColumnElement[str]:
     """Return an SQL expression for the searchable text of a link: its code, title, tags and target.
 

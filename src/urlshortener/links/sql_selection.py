@@ -3,11 +3,13 @@
 import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from functools import cache
 from typing import Any
 
 import msgspec
 from sqlalchemy import (
     ColumnElement,
+    FromClause,
     Select,
     and_,
     case,
@@ -102,10 +104,15 @@ def common_text_statement(database: Database, text: str) -> Select[Any] | None:
     """
     if not _ASCII_WORD.fullmatch(text):
         return None
-    sample = select(links).order_by(links.c.id).limit(_SAMPLE_SIZE).subquery()  # ids are random
+    sample = _sample(_SAMPLE_SIZE)
     return (
         select(func.count() >= _SAMPLE_SIZE // 10).select_from(sample).where(database.row_contains_word(sample, text))
     )
+
+
+@cache
+def _sample(size: int) -> FromClause:
+    return select(links).order_by(links.c.id).limit(size).subquery()  # ids are random
 
 
 def conditions_of(

@@ -62,6 +62,7 @@ _LOADING = "us:loading"  # this key exists during a load
 _KEYS_PER_SCAN = 1_000
 
 _decode_clicks = msgspec.msgpack.Decoder(DayClicks).decode
+_decode_days = msgspec.msgpack.Decoder(list[tuple[int, str, msgspec.Raw]]).decode
 
 
 class RedisAnalytics:
@@ -165,16 +166,14 @@ class RedisAnalytics:
     async def clicks_by_day(
         self, codes: Collection[str], first: int, last: int
     ) -> Mapping[str, Mapping[int, DayClicks]]:
-        days = _kept_days(first, last)
-        if not days or not codes:
-            return {}
         found: defaultdict[str, dict[int, DayClicks]] = defaultdict(dict)
-        replies = await self._client.read(*(("HMGET", f"us:d:{day}", *codes) for day in days))
-        for day, records in zip(days, replies, strict=True):
-            for code, packed in zip(codes, records, strict=True):
-                if packed:
-                    found[code][day] = _decode_clicks(packed)
+        for day, code, packed in await self._read_days(codes, first, last):
+            found[code][day] = _decode_clicks(packed)
         return found
+
+    async def _read_days(self, codes: Collection[str], first: int, last: int) -> Sequence[tuple[int, str, msgspec.Raw]]:
+        days = _kept_days(first, last)
+        return _decode_days(await self._call_reading("days", days[0], days[-1], *codes)) if days and codes else []
 
     async def top(self, limit: int, offset: int) -> StatsPage:
         total, *page = await self._call_reading("top", offset, limit)
@@ -182,11 +181,7 @@ class RedisAnalytics:
         return StatsPage([_link_stats(code.decode(), record) for code, record in rows], total)
 
     async def days(self, code: str, first: int, last: int) -> Mapping[int, DayRecord]:
-        days = _kept_days(first, last)
-        if not days:
-            return {}
-        replies = await self._client.read(*(("HGET", f"us:d:{day}", code) for day in days))
-        return {day: _decode_record(packed) for day, packed in zip(days, replies, strict=True) if packed}
+        return {day: _decode_record(packed) for day, _, packed in await self._read_days([code], first, last)}
 
     async def records_of_day(self, day: int, codes: Collection[str]) -> Mapping[str, DayRecord]:
         if not codes:
@@ -289,7 +284,7 @@ class RedisAnalytics:
         async with self._client.write_connection() as connection:
             await connection.execute(("UNLINK", _LOADING))
 
-    async def _call_reading(self, name: str, *arguments: str | int) -> list[Reply]:
+    async def _call_reading(self, name: str, *arguments: str | int) -> Reply:
         """Call a read-only function. This also works on a master that currently accepts no writes."""
         command = ("FCALL_RO", f"shortener_{name}_{_VERSION}", 0, *arguments)
         try:
@@ -297,7 +292,7 @@ class RedisAnalytics:
         except FunctionMissing:
             await self._client.load_library(LIBRARY)
             (reply,) = await self._client.read(command)
-        return list(reply)
+        return reply
 
     async def find_gaps(self, older_than: timedelta = MISSING_AFTER) -> Sequence[Gap]:
         epochs, now = await self._epochs()
@@ -314,7 +309,7 @@ class RedisAnalytics:
 
     async def _count_in_ranges(self, ranges: Sequence[SequenceRange]) -> list[int]:
         arguments = [argument for each in ranges for argument in (each.epoch, each.first, each.last)]
-        return await self._call_reading("counted", *arguments)
+        return list(await self._call_reading("counted", *arguments))
 
     async def clean_up(self, now: datetime) -> None:
         """Delete the progress of complete and expired epochs, and lists of visitors from closed days.
@@ -391,7 +386,7 @@ def _kept_days(first: int, last: int) -> range:
     return range(max(first, today - _DAYS_KEPT), min(last, today + 1) + 1)
 
 
-def _decode_record(packed: bytes) -> DayRecord:
+def _decode_record(packed: bytes | msgspec.Raw) -> DayRecord:
     return msgspec.msgpack.decode(packed, type=dict[str, int])
 
 

@@ -33,3 +33,17 @@ local function quarters(_, arguments)
     end
     return answer
 end
+
+-- days(first day, last day, code, code, …) -> msgpack of [[day, code, its DayRecord], …], without missing records
+-- The answer is one string, because the client is slow to parse hundreds of replies.
+local function days(_, arguments)
+    local found = {}
+    for day = tonumber(arguments[1]), tonumber(arguments[2]) do
+        for i, packed in ipairs(redis.call('HMGET', 'us:d:' .. day, unpack(arguments, 3))) do
+            if packed then
+                found[#found + 1] = '\147' .. cmsgpack.pack(day, arguments[i + 2]) .. packed -- an array of 3 items
+            end
+        end
+    end
+    return '\221' .. struct.pack('>I4', #found) .. table.concat(found) -- an array with a length of 4 bytes
+end

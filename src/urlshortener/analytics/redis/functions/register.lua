@@ -7,3 +7,4 @@ redis.register_function { function_name = 'shortener_strip_v6', callback = strip
 redis.register_function { function_name = 'shortener_counted_v6', callback = counted, flags = { 'no-writes' } }
 redis.register_function { function_name = 'shortener_top_v6', callback = top, flags = { 'no-writes' } }
 redis.register_function { function_name = 'shortener_quarters_v6', callback = quarters, flags = { 'no-writes' } }
+redis.register_function { function_name = 'shortener_days_v6', callback = days, flags = { 'no-writes' } }
