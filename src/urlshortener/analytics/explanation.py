@@ -89,7 +89,7 @@ class CountExplainer:
 
     def states(self) -> Mapping[str, str]:
         """Return the state of each database and of the broker, in one word."""
-        return self._stores()
+        return _with_unknown_broker(self._stores())
 
     async def count_today(self) -> tuple[int, int | None]:
         """Return how many clicks on all links are counted today, and how many clicks are waiting.
@@ -148,9 +148,13 @@ class CountExplainer:
         stores = dict(self._stores())
         if counts.missing is None:
             stores["stats"] = _UNAVAILABLE
-        if stores.get("stats") == stores.get("events") == _UNAVAILABLE:
-            stores["events"] = "unknown"  # the consumer disconnects from the broker while it cannot count
-        return stores
+        return _with_unknown_broker(stores)
+
+
+def _with_unknown_broker(stores: Mapping[str, str]) -> dict[str, str]:
+    """The consumer disconnects from the broker while it cannot count, so the broker may be working."""
+    is_unknown = stores.get("stats") == stores.get("events") == _UNAVAILABLE
+    return {**stores, "events": "unknown"} if is_unknown else dict(stores)
 
 
 async def count_waiting(repository: AnalyticsRepository) -> int:
