@@ -727,7 +727,7 @@ async def test_only_the_beginning_of_a_target_is_searched(
         ("created", "fox elk dog cat bee ant"),
         ("changed", "dog fox elk cat bee ant"),
         ("clicks", "bee ant elk fox dog cat"),
-        ("last_click", "elk ant bee fox dog cat"),
+        ("last_click", "elk ant bee dog fox cat"),
     ],
 )
 async def test_links_are_sorted_and_paged(
@@ -737,6 +737,7 @@ async def test_links_are_sorted_and_paged(
         LinkStats("ant", 2, 0, 0, later(2)),
         LinkStats("bee", 7, 0, 0, later(1)),
         LinkStats("elk", 1, 0, 0, later(3)),
+        LinkStats("dog", 1, 1, 0, later(0)),  # only followed by a bot
     ]
     await LinkClicks(connections).save(totals)
     assert await shop.clicks(["ant", "cat"]) == {"ant": ClickTotal(2, later(2))}

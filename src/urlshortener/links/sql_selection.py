@@ -45,7 +45,6 @@ from urlshortener.principal import FIRST_SPACE
 IS_NOT_DELETED = links.c.deleted_at.is_(None)
 IS_RESTORABLE = and_(links.c.deleted_at.is_not(None), links.c.target != PURGED_TARGET)
 _COLUMNS = columns_of(Link, links)
-_HAS_CLICKS = exists().where(link_clicks.c.code == links.c.code)
 _ASCII_WORD = re.compile(r"[\w.:/?&=%+-]+", re.ASCII)
 _SAMPLE_SIZE = 200
 _NEVER = datetime(1970, 1, 1, tzinfo=UTC)
@@ -71,9 +70,11 @@ def page_statements(
     page = select(*_COLUMNS, value).where(*conditions).order_by(value.desc(), unique.desc()).limit(limit)
     if sort in (CREATED, CHANGED):
         return [page if after is None else page.where(tuple_(value, unique) < tuple_(after.value, after.link))]
-    followed = page.join_from(links, link_clicks, links.c.code == link_clicks.c.code)
     none = _WITHOUT_CLICKS[sort]
-    others = select(*_COLUMNS, none).where(*conditions, ~_HAS_CLICKS).order_by(links.c.code.desc()).limit(limit)
+    has_clicks = and_(links.c.code == link_clicks.c.code, value != none)  # a link that only bots followed has 0 clicks
+    followed = page.join_from(links, link_clicks, has_clicks)
+    others = select(*_COLUMNS, none).where(*conditions, ~exists().where(has_clicks))
+    others = others.order_by(links.c.code.desc()).limit(limit)
     if after is None:
         return [followed, others]
     if after.value in (0, _NEVER):
