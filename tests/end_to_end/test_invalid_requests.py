@@ -271,7 +271,7 @@ BODIES = {
     "the year 0": (b'{"url":"https://e.example/","expires_at":"0000-00-00T00:00:00Z"}', 422),
     "the last moment": (b'{"url":"https://e.example/","expires_at":"9999-12-31T23:59:59.999999-14:00"}', 201),
     "a code with a NUL": (b'{"url":"https://e.example/","code":"cat\\u0000"}', 422),
-    "seventeen KiB": (b'{"url":"https://e.example/' + b"a" * 17_408 + b'"}', 413),
+    "65 KiB": (b'{"url":"https://e.example/' + b"a" * 65 * 1024 + b'"}', 413),
     "a megabyte": (b" " * 1_048_576, 413),
 }
 

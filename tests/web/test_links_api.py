@@ -1,6 +1,7 @@
 """The API that creates, lists, changes and deletes links."""
 
 import base64
+import json
 from datetime import timedelta
 from typing import Any
 from uuid import UUID
@@ -325,10 +326,10 @@ async def test_a_link_to_the_public_url_is_rejected_with_any_host_header(
     ("method", "path"), [("POST", "/api/v1/urls"), ("PUT", "/api/v1/urls/cat"), ("PATCH", "/api/v1/urls/cat")]
 )
 @pytest.mark.parametrize("is_declared", [True, False])
-async def test_a_body_of_more_than_16_kib_gets_a_413(
+async def test_a_body_of_more_than_64_kib_gets_a_413(
     shortener: httpx.AsyncClient, method: str, path: str, is_declared: bool
 ) -> None:
-    body = b'{"url":"https://example.com/' + b"a" * 16 * 1024 + b'"}'
+    body = b'{"url":"https://example.com/' + b"a" * 64 * 1024 + b'"}'
 
     async def chunks() -> Any:
         for start in range(0, len(body), 1000):
@@ -649,3 +650,10 @@ async def test_a_cursor_of_a_list_in_another_order_is_rejected(shortener: httpx.
         await created(shortener)
     cursor = (await shortener.get("/api/v1/urls?limit=1")).json()["next_cursor"]
     assert problem(await shortener.get(f"/api/v1/urls?sort=clicks&cursor={cursor}"))[:2] == (422, "INVALID_PARAMETER")
+
+
+async def test_a_link_with_the_longest_urls_and_texts_fits_into_a_request(shortener: httpx.AsyncClient) -> None:
+    url = "https://example.com/".ljust(8_000, "a")
+    body = json.dumps({"url": url, "expired_url": url, "title": "猫" * 512, "note": "猫" * 4_096})
+    response = await shortener.post("/api/v1/urls", content=body, headers={"Content-Type": "application/json"})
+    assert response.status_code == 201

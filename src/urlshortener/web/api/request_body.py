@@ -47,7 +47,7 @@ class RequestBody(BaseModel):
 
     model_config = ConfigDict(extra="forbid", strict=True)
 
-    max_bytes: ClassVar[int] = 16 * 1024
+    max_bytes: ClassVar[int] = 64 * 1024  # enough for two long URLs and a note with escaped characters
     media_types: ClassVar[tuple[str, ...]] = ("application/json",)
     parse: ClassVar[Any] = parse_json
 
