@@ -125,7 +125,8 @@ def _tags_and_clicks() -> list[str]:
     return [
         """UPDATE links SET tags = '["campaign-' || substr(code, 2, 2) || '"]' WHERE code < '1'""",
         "UPDATE links SET enabled = false WHERE code >= 'ffff'",
-        "INSERT INTO link_clicks SELECT code, row_number() OVER (ORDER BY id), created_at FROM links WHERE code < '4'",
+        "INSERT INTO link_clicks (code, clicks, last_click_at) "
+        "SELECT code, row_number() OVER (ORDER BY id), created_at FROM links WHERE code < '4'",
         *(
             f"INSERT INTO {table} SELECT code, column1, '{as_json(record)}' FROM (VALUES {days}) days, ({codes}) codes"
             for table, codes, record in records

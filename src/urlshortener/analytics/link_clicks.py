@@ -8,9 +8,10 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.database.base import Database, RowRefused
-from urlshortener.database.schema import link_clicks
+from urlshortener.database.schema import IS_IN_OTHER_SPACE, link_clicks, links
 from urlshortener.errors import StoreUnavailable
 from urlshortener.messages import Message
+from urlshortener.principal import FIRST_SPACE
 
 _MAX_ROWS = 1_000  # in one transaction
 
@@ -53,7 +54,8 @@ class LinkClicks:
             await self._upsert(rows)
 
     async def _find(self, codes: Collection[str]) -> Mapping[str, tuple[int, datetime]]:
-        statement = select(link_clicks).where(self._database.any_of(link_clicks.c.code, codes))
+        statement = select(*link_clicks.c["code", "clicks", "last_click_at"])
+        statement = statement.where(self._database.any_of(link_clicks.c.code, codes))
 
         async def work(connection: AsyncConnection) -> Mapping[str, tuple[int, datetime]]:
             return {code: (clicks, last) for code, clicks, last in await connection.execute(statement)}
@@ -61,16 +63,20 @@ class LinkClicks:
         return await self._database.read(work)
 
     async def _upsert(self, rows: Sequence[Mapping[str, object]]) -> None:
-        insert = self._database.insert(link_clicks, ["code", "clicks", "last_click_at"])
+        insert = self._database.insert(link_clicks, ["code", "clicks", "last_click_at", "space"])
         old, new = link_clicks.c, insert.excluded
         upsert = insert.on_conflict_do_update(
             index_elements=["code"],
-            set_={"clicks": new.clicks, "last_click_at": new.last_click_at},
+            set_={"clicks": new.clicks, "last_click_at": new.last_click_at, "space": new.space},
             where=tuple_(new.last_click_at, new.clicks) > tuple_(old.last_click_at, old.clicks),
         )
+        is_saved = self._database.any_of(links.c.code, [row["code"] for row in rows])
 
         async def work(connection: AsyncConnection) -> None:
-            await connection.execute(upsert, self._database.parameters(rows))
+            found = await connection.execute(select(links.c.code, links.c.space).where(is_saved, IS_IN_OTHER_SPACE))
+            spaces = {row[0]: row[1] for row in found}
+            complete = [{**row, "space": spaces.get(row["code"], FIRST_SPACE)} for row in rows]
+            await connection.execute(upsert, self._database.parameters(complete))
 
         try:
             await self._database.write(work)

@@ -82,13 +82,13 @@ class LinkSpaces:
     async def top(self, space: str, limit: int, offset: int) -> tuple[Sequence[str], int]:
         """Return the codes of the links with the most clicks in a space, and the number of its links with clicks."""
         clicks = link_clicks.c
-        followed = link_clicks.join(links, links.c.code == clicks.code)
-        page = select(clicks.code).select_from(followed).where(links.c.space == space)
+        page = select(clicks.code).where(clicks.space == space)
         page = page.order_by(clicks.clicks.desc(), clicks.code.desc()).limit(limit).offset(offset)
-        count = select(func.count()).select_from(followed).where(links.c.space == space)
+        count = select(func.count()).where(clicks.space == space)
         codes = await self._database.read_slowly(partial(_all, statement=page))
         ((total,),) = await self._database.read_slowly(partial(_all, statement=count))
-        return [code for (code,) in codes], int(total)
+        # The previous version saves totals without a space. They are corrected after the next click.
+        return await self.select(space, [code for (code,) in codes]), int(total)
 
     async def _check(self) -> None:
         """Read which other spaces have API keys. Only keys can create links there, and keys are never deleted."""

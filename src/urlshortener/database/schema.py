@@ -306,7 +306,9 @@ link_clicks = Table(
     Column("code", Bytewise, nullable=False),  # the text of a LinkKey
     Column("clicks", BigInteger(), nullable=False),  # by people, without bots
     Column("last_click_at", UtcTime(), nullable=False),
+    Column("space", Bytewise, nullable=False, server_default=text("''")),  # of the link
     PrimaryKeyConstraint("code", name="link_clicks_pkey"),
+    Index("link_clicks_space", "space", "clicks", "code"),
 )
 Index("link_clicks_most", link_clicks.c.clicks, link_clicks.c.code)
 Index("link_clicks_latest", link_clicks.c.last_click_at, link_clicks.c.code)
