@@ -16,7 +16,7 @@ from tests.end_to_end.systems import WITH_KEY, Process
 from tests.local_servers.waiting import wait_until
 
 ROOT = Path(__file__).parents[2]
-UV = str(Path(sys.executable).with_name("uv"))
+UVX = str(Path(sys.executable).with_name("uvx"))
 
 # Includes all versions of pyenv. The commands that pyenv itself adds to PATH start only the selected versions.
 _PATH = os.pathsep.join([*map(str, Path.home().glob(".pyenv/versions/*/bin")), os.environ["PATH"]])
@@ -50,13 +50,13 @@ def test_the_source_distribution_contains_only_what_the_wheel_is_built_from(dist
 
 
 class _Installed(Process):
-    """`uvx urlshortener run`. uv installs the wheel into a new environment."""
+    """`urlshortener run`, where `program` is the command that starts the installed program."""
 
     start_seconds = 200.0  # it may download the dependencies
 
-    def __init__(self, wheel: Path, python: str) -> None:
+    def __init__(self, *program: str) -> None:
         super().__init__("run", os.environ)  # uv reads the address of the package registry from the environment
-        self._run_wheel = [UV, "tool", "run", "--python", python, "--from", str(wheel), "urlshortener", "run"]
+        self._run_wheel = [*program, "run"]
 
     def _command(self) -> Sequence[str]:
         return self._run_wheel
@@ -72,7 +72,19 @@ def test_an_installed_program_counts_clicks_and_keeps_its_data(wheel: Path, vers
     python = shutil.which(f"python{version}", path=_PATH)
     if python is None:
         pytest.skip(f"Python {version} is not installed")
-    with _Installed(wheel, python) as process:
+    _check_program(UVX, "--python", python, "--from", str(wheel), "urlshortener")
+
+
+@pytest.mark.timeout(600)
+def test_pipx_installs_a_working_program(wheel: Path, tmp_path: Path) -> None:
+    folders = {f"PIPX_{name}": str(tmp_path / name) for name in ("HOME", "BIN_DIR", "MAN_DIR", "COMPLETION_DIR")}
+    install = [sys.executable, "-m", "pipx", "install", "--backend", "pip", str(wheel)]
+    subprocess.run(install, env=os.environ | folders | {"PIP_COMPILE": "no"}, check=True, timeout=500)
+    _check_program(f"{folders['PIPX_BIN_DIR']}/urlshortener")
+
+
+def _check_program(*program: str) -> None:
+    with _Installed(*program) as process:
         process.start()
         url = process.urls[0]
         assert "Sign in" in httpx.get(f"{url}/ui", follow_redirects=True).text
