@@ -11,6 +11,8 @@
 #
 # This also starts Caddy, which obtains a certificate. Its ports 80 and 443 must be reachable from the internet.
 #
+# Add other settings to `environment` below: the container does not read .env. For backups, see docs/backups.md.
+#
 # compose.cluster.yaml runs two services with PostgreSQL, RabbitMQ and Redis instead.
 
 name: url-shortener
@@ -24,8 +26,14 @@ services:
     environment:
       PUBLIC_URL: ${PUBLIC_URL:-http://127.0.0.1:${HTTP_PORT:-8080}}
       TRUSTED_PROXIES: 172.16.0.0/12,192.168.0.0/16 # Docker's networks
+      # The port is the same inside and outside, because commands such as `import` and `doctor` open PUBLIC_URL.
+      SHORTENER_PORT: "${HTTP_PORT:-8080}"
+      # These ports are not published. Their defaults are likely choices for HTTP_PORT.
+      ANALYTICS_PORT: "29081"
+      SHORTENER_OPS_PORT: "29090"
+      ANALYTICS_OPS_PORT: "29091"
     ports:
-      - 127.0.0.1:${HTTP_PORT:-8080}:8080
+      - 127.0.0.1:${HTTP_PORT:-8080}:${HTTP_PORT:-8080}
     volumes:
       - data:/var/lib/urlshortener
     user: "10001:10001"
@@ -47,7 +55,7 @@ services:
       - caddy
       - reverse-proxy
       - --from=${PUBLIC_URL:-localhost}
-      - --to=urlshortener:8080
+      - --to=urlshortener:${HTTP_PORT:-8080}
       - --header-up=X-Edge-Request-Id:{http.request.uuid}
     ports:
       - 80:80

@@ -88,6 +88,16 @@ def test_the_small_system_is_one_service_with_one_volume_and_optional_https() ->
     assert f"--to={name}:8080" in services["caddy"]["command"]
 
 
+@pytest.mark.parametrize("port", [8081, 9090])
+def test_the_service_listens_on_the_published_port_so_that_public_url_works_in_the_container(port: int) -> None:
+    services = yaml.safe_load(re.sub(r"\$\{HTTP_PORT:-\d+\}", str(port), _SMALL.read_text()))["services"]
+    settings = Settings.read(services["urlshortener"]["environment"] | {"PUBLIC_URL": ""})
+    assert settings.shortener_port == port
+    assert port not in (settings.analytics_port, settings.shortener_ops_port, settings.analytics_ops_port)
+    assert services["urlshortener"]["ports"] == [f"127.0.0.1:{port}:{port}"]
+    assert f"--to=urlshortener:{port}" in services["caddy"]["command"]
+
+
 def _image_data_dir() -> str:
     (found,) = re.findall(r"DATA_DIR=(\S+)", (ROOT / "docker" / "Dockerfile").read_text())
     return str(found)
