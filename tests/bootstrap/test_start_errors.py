@@ -46,6 +46,13 @@ def test_a_full_or_read_only_disk_is_named(tmp_path: Path, options: str, expecte
     assert expected in error
 
 
+def test_a_disk_with_data_that_has_become_read_only_is_named(tmp_path: Path) -> None:
+    folder = shlex.quote(str(tmp_path))
+    mount = f"mount -t tmpfs tmpfs {folder} && touch {folder}/links.db && mount -o remount,bind,ro {folder}"
+    command = ["unshare", "--map-root-user", "--mount", "sh", "-c", f"{mount} && exec {shlex.join(_RUN)}"]
+    assert "is on a read-only file system" in _error(tmp_path, command=command)
+
+
 @contextlib.contextmanager
 def _without_root() -> Iterator[str]:
     """Become another user if root runs the tests. Yield the name of the user."""

@@ -13,7 +13,7 @@ import httpx
 import pytest
 
 from tests.end_to_end.systems import WITH_KEY, System
-from urlshortener.cli import machine_checks, public_url_check
+from urlshortener.cli import doctor, machine_checks, public_url_check
 from urlshortener.clock import utc_now
 from urlshortener.findings import Finding, Level
 from urlshortener.settings import Settings
@@ -34,6 +34,11 @@ async def test_a_folder_with_data_must_be_writable_and_have_free_space(
     full = Settings.read({"DATA_DIR": "/proc/self"})  # where nobody can create files
     assert _has(await machine_checks.check_disk(full), Level.ERROR, "/proc/self")
     assert list(tmp_path.iterdir()) == []
+
+
+async def test_a_damaged_links_database_is_named(tmp_path: Path) -> None:
+    (tmp_path / "links.db").write_text("not a database")
+    assert _has(await doctor.examine(Settings.read({"DATA_DIR": str(tmp_path)})), Level.ERROR, "links.db is damaged")
 
 
 @pytest.mark.parametrize(

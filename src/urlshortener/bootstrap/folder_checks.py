@@ -19,8 +19,9 @@ def check_files(database: Path) -> None:
         file = database.with_name(database.name + suffix)
         try:
             if file.exists() and not os.access(file, os.R_OK | os.W_OK):
-                raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
-        except PermissionError as error:
+                number = errno.EROFS if os.statvfs(file).f_flag & os.ST_RDONLY else errno.EACCES
+                raise OSError(number, os.strerror(number))
+        except OSError as error:
             raise ConfigError(explain(error, file if os.access(file, os.F_OK) else file.parent)) from None
 
 

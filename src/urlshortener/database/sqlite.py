@@ -78,8 +78,7 @@ async def migrate(path: Path) -> MigrationOutcome:
                 outcome = await connection.run_sync(migrations.upgrade)
             return replace(outcome, before=first.before)
     except DBAPIError as error:
-        if getattr(error.orig, "sqlite_errorcode", None) in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB):
-            raise ConfigError(f"{path} is damaged, or not a SQLite database. Restore a backup.") from None
+        _raise_if_damaged(path, error)
         raise _unavailable(error) from error
     finally:
         await engine.dispose()
@@ -92,9 +91,15 @@ async def find_schema(path: Path) -> str | None:
         async with engine.connect() as connection:
             return await connection.run_sync(migrations.current)
     except DBAPIError as error:
+        _raise_if_damaged(path, error)
         raise _unavailable(error) from error
     finally:
         await engine.dispose()
+
+
+def _raise_if_damaged(path: Path, error: DBAPIError) -> None:
+    if getattr(error.orig, "sqlite_errorcode", None) in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB):
+        raise ConfigError(f"{path} is damaged, or not a SQLite database. Restore a backup.") from None
 
 
 class SqliteDatabase:
@@ -280,7 +285,7 @@ def lock_file(path: Path) -> int:
     try:
         lock = os.open(path.with_name(path.name + ".lock"), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     except OSError as error:
-        raise ConfigError(f"LINKS_URL: {path.parent} is not writable ({type(error).__name__}).") from None
+        raise ConfigError(f"LINKS_URL: {path.parent} is not writable ({error.strerror}).") from None
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError:

@@ -88,7 +88,7 @@ def open_file(path: Path, reader_count: int) -> tuple[sqlite3.Connection, list[s
         for reader in readers:
             _set_pragmas(reader, "query_only = ON")
     except sqlite3.Error as error:
-        raise ConfigError(f"STATS_URL: {path} cannot be opened as a SQLite file.") from error
+        raise ConfigError(f"STATS_URL: {path} cannot be opened as a SQLite file: {error}.") from error
     return writer, readers
 
 
