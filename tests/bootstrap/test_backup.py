@@ -212,3 +212,17 @@ async def test_the_new_backup_is_kept_even_if_others_are_dated_in_the_future(tmp
 async def test_a_path_that_cannot_be_used_is_named(tmp_path: Path) -> None:
     with pytest.raises(StoreUnavailable, match="xxx cannot be used: File name too long"):
         await backup_command.run(settings_in(tmp_path), argparse.Namespace(path=tmp_path / ("x" * 300), keep=None))
+
+
+async def test_a_backup_of_a_folder_without_data_names_the_setting(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match="Set DATA_DIR"):
+        await backup.back_up(settings_in(tmp_path), tmp_path / "backup")
+
+
+def test_files_of_the_operator_are_not_mistaken_for_an_interrupted_restore(tmp_path: Path) -> None:
+    (tmp_path / "links.db").write_text("current")
+    (tmp_path / "restored-20261224T200000Z.tar.gz").touch()
+    (tmp_path / "restored-copy").mkdir()
+    (tmp_path / "restored-copy" / "links.db").write_text("old")
+    backup.finish_interrupted_restore(settings_in(tmp_path))
+    assert (tmp_path / "links.db").read_text() == "current"

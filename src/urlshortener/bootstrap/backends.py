@@ -276,6 +276,14 @@ def analytics_exist(settings: Settings) -> bool:
     return settings.stats_url.scheme != "sqlite" or _file(settings.stats_url, "STATS_URL").exists()
 
 
+def check_databases_exist(settings: Settings) -> None:
+    """Raise ConfigError if LINKS_URL or STATS_URL is a SQLite file that does not exist."""
+    for name, url in (("LINKS_URL", settings.links_url), ("STATS_URL", settings.stats_url)):
+        if url.scheme == "sqlite" and not _file(url, name).exists():
+            advice = f"Set DATA_DIR or {name} to the same value as for the service."
+            raise ConfigError(f"There is no database at {Path(url.path).absolute()}. {advice}")
+
+
 def _redis_analytics(url: BackendUrl, retention: timedelta, retry_detection: RetryDetection) -> AnalyticsRepository:
     from urlshortener.analytics.redis import connection as redis_connection  # noqa: PLC0415
     from urlshortener.analytics.redis import repository as redis_repository  # noqa: PLC0415

@@ -25,6 +25,7 @@ _SECRETS = ("admin-token", "visitor-secret")
 _UNFINISHED_BACKUP = ".unfinished-backup"
 _UNFINISHED_RESTORE = ".unfinished-restore"
 _RESTORED, _REPLACED = "restored-", "replaced-"  # folders in DATA_DIR, followed by a time
+_RESTORED_PATTERN = f"{_RESTORED}????????T??????Z"  # does not match an operator's own files, such as restored-copy
 
 
 async def back_up(settings: Settings, path: Path) -> None:
@@ -36,6 +37,7 @@ async def back_up(settings: Settings, path: Path) -> None:
     folder_checks.check_files(Path(settings.links_url.path))
     finish_interrupted_restore(settings)
     _check_new(path)
+    backends.check_databases_exist(settings)
     with _disk_errors(path.parent), _work_folder(path.parent / _UNFINISHED_BACKUP) as folder:
         content = folder / "content"
         content.mkdir()
@@ -125,7 +127,7 @@ def _unpack(backup: Path, folder: Path) -> None:
 
 def finish_restore(folder: Path) -> None:
     """Put restored files in place, and move the previous ones to a subfolder. This can be interrupted and repeated."""
-    for restored in folder.glob(f"{_RESTORED}*"):
+    for restored in folder.glob(_RESTORED_PATTERN):
         replaced = folder / restored.name.replace(_RESTORED, _REPLACED)
         for new in sorted(restored.iterdir()):
             for name in (new.name, f"{new.name}-wal", f"{new.name}-shm"):
@@ -139,7 +141,7 @@ def finish_restore(folder: Path) -> None:
 
 def finish_interrupted_restore(settings: Settings) -> None:
     """If a restore was killed after the backup had been checked, finish it. Call this before opening the databases."""
-    if any(settings.data_dir.glob(f"{_RESTORED}*")):
+    if any(settings.data_dir.glob(_RESTORED_PATTERN)):
         with _locked(settings.data_dir):
             finish_restore(settings.data_dir)
 
