@@ -11,7 +11,7 @@ from urlshortener.bootstrap.backup import finish_interrupted_restore
 from urlshortener.bootstrap.count_spool import count_spool
 from urlshortener.clock import utc_now
 from urlshortener.database.base import Database
-from urlshortener.database.copy_tables import check_unused, copy_tables, is_empty
+from urlshortener.database.copy_tables import check_known_schema, check_unused, copy_tables, is_empty
 from urlshortener.errors import InvalidRequest, StoreUnavailable, Unavailable
 from urlshortener.events.spool.diagnostics import inspect
 from urlshortener.links.repository import LinkRepository
@@ -30,13 +30,11 @@ async def move(source: Settings, target: Settings, progress: Progress) -> Mappin
     The source keeps its data. The links are committed at the end, in one transaction. So after an interruption, the
     target has no links, and the move can be repeated. Raises InvalidRequest if the target is already in use.
     """
-    for settings in (source, target):
-        backends.check_urls("move", settings)
-        finish_interrupted_restore(settings)
-        await backends.migrate_links(settings)
+    await _prepare(source, target)
     async with contextlib.AsyncExitStack() as stack:
         old_links = _opened(stack, source)
         new_links = _opened(stack, target)
+        await check_known_schema(old_links)
         await check_unused(new_links)
         await _count_waiting_events(source)
         if source.stats_url == target.stats_url:
@@ -51,6 +49,19 @@ async def move(source: Settings, target: Settings, progress: Progress) -> Mappin
         rows = await copy_tables(old_links, new_links, progress)
         await new.end_load()
         return {**rows, "links with clicks": counted}
+
+
+async def _prepare(source: Settings, target: Settings) -> None:
+    """Check the settings, and migrate both links databases."""
+    if source.links_url == target.links_url:
+        raise InvalidRequest("The new settings refer to the current links database. Change LINKS_URL or DATA_DIR.")
+    for settings in (source, target):
+        backends.check_urls("move", settings)
+        finish_interrupted_restore(settings)
+    backends.check_databases_exist(source)
+    backends.check_folders("move", target)
+    for settings in (source, target):
+        await backends.migrate_links(settings)
 
 
 def _opened(stack: contextlib.AsyncExitStack, settings: Settings) -> Database:

@@ -35,7 +35,7 @@ def _read_settings(path: Path) -> Mapping[str, str]:
     for number, line in enumerate(lines, 1):
         name, separator, value = line.partition("=")
         if line and not line.startswith("#"):
-            if not separator:
+            if not separator or not name.strip().isidentifier():
                 raise ConfigError(f"{path}: line {number} must have the form NAME=value.")
             is_quoted = len(value) > 1 and value[0] == value[-1] and value[0] in "\"'"
             values[name.strip()] = value[1:-1] if is_quoted else value

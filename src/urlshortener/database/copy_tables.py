@@ -7,6 +7,7 @@ from itertools import chain
 from sqlalchemy import Column, Row, Select, Table, delete, exists, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from urlshortener.database import migrations
 from urlshortener.database.base import Database, RowRefused
 from urlshortener.database.schema import api_keys, links, metadata, people
 from urlshortener.errors import InvalidRequest, StoreUnavailable
@@ -22,6 +23,13 @@ async def is_empty(database: Database) -> bool:
         return not (await connection.execute(select(exists(select(links.c.id))))).scalar_one()
 
     return await database.read(work)
+
+
+async def check_known_schema(database: Database) -> None:
+    """Raise InvalidRequest if a migrated database has a newer schema. A copy would lack its new tables and columns."""
+    schema = await database.long_transaction(lambda connection: connection.run_sync(migrations.current))
+    if schema != migrations.newest():
+        raise InvalidRequest(f"The links database has schema {schema} of a newer version. Move it with that version.")
 
 
 async def check_unused(database: Database) -> None:
