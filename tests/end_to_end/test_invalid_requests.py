@@ -298,7 +298,7 @@ def test_a_body_with_an_invalid_header_is_rejected(system: System, headers: byte
 
 def test_a_too_large_chunked_body_is_rejected(system: System) -> None:
     head = b"POST /api/v1/urls HTTP/1.1\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n" + _END
-    answer = exchange(system.shortener, head, *(b"1000\r\n" + b"a" * 4096 + b"\r\n" for _ in range(16)))
+    answer = exchange(system.shortener, head, *(b"1000\r\n" + b"a" * 4096 + b"\r\n" for _ in range(17)))
     assert status_of(answer) == 413
 
 
