@@ -96,3 +96,17 @@ async def test_pages_have_at_most_60_kb(browser: httpx.AsyncClient, stats: Sqlit
     page = await browser.get("/ui/links/cat?period=12m")
     assert len(page.content) < 60_000
     assert '<th scope="row">Nov 2026</th><td>300</td>' in page.text, "a long period is shown by month"
+
+
+async def test_an_unknown_country_is_explained(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    for number, (code, address) in enumerate({"public": "8.8.8.0", "private": "10.0.0.0"}.items()):
+        await shorten(browser, "https://example.com/", code=code)
+        await stats.record([access_event(code, number, clock.at, ip_address=address)])
+    public, private, both = [
+        text_of(await browser.get(f"/ui/{path}")) for path in ("links/public", "links/private", "clicks")
+    ]
+    assert "no known country" not in public
+    assert "no known country" in private and "TRUSTED_PROXIES" in private
+    assert "no known country" in both and "TRUSTED_PROXIES" not in both

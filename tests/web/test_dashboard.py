@@ -12,6 +12,7 @@ import pytest
 
 from tests.web.conftest import API_KEY, Clock, Links, access_event
 from tests.web.test_qr_codes import read_png, read_svg
+from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
@@ -295,6 +296,39 @@ async def test_a_full_list_has_at_most_60_kb(browser: httpx.AsyncClient, archive
         await archive.save(day_number(clock.at.date()) - ago, clicks)
     for language in LANGUAGES:
         assert len((await browser.get("/ui", headers={"Accept-Language": language})).content) < 60_000
+
+
+async def test_a_search_for_a_host_name_offers_the_domain_filter(browser: httpx.AsyncClient) -> None:
+    offers = {
+        "Shop.example": ["shop.example"],
+        "https://www.shop.example/": ["shop.example"],
+        "shop": [],
+        "v1.25": [],
+        "ana@shop.example": [],
+        "shop.example/page": [],
+    }
+    for text, domains in offers.items():
+        page = await browser.get("/ui", params={"q": text})
+        assert re.findall(r'href="/ui\?domain=([^"]*)"', page.text) == domains, text
+
+
+async def test_the_sign_in_page_asks_for_a_password_only_if_somebody_has_one(
+    visitor: httpx.AsyncClient, people: People
+) -> None:
+    invitation = await people.invite(ADMIN, "ana@example.org")
+    assert 'name="password"' not in (await visitor.get("/ui/sign-in")).text
+    await people.accept(invitation, "correct horse")
+    assert 'name="password"' in (await visitor.get("/ui/sign-in")).text
+
+
+async def test_the_sign_in_page_appears_without_the_database(
+    visitor: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: object) -> None:
+        raise StoreUnavailable("no answer")
+
+    monkeypatch.setattr(People, "has_passwords", fail)
+    assert 'name="password"' in (await visitor.get("/ui/sign-in")).text
 
 
 async def test_older_links_are_on_the_next_page(browser: httpx.AsyncClient, clock: Clock) -> None:

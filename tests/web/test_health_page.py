@@ -45,3 +45,12 @@ async def test_the_checks_run_once_for_all_who_look_at_the_page() -> None:
     PRINCIPAL.set(ana)
     await asyncio.gather(*(page.show(request, ana) for _ in range(3)))
     assert runs == 1
+
+
+async def test_with_a_warning_the_page_does_not_say_that_everything_works(
+    browser: httpx.AsyncClient, findings: list[Finding]
+) -> None:
+    findings.append(note("clock", "not synchronised"))
+    text = text_of(await browser.get("/ui/health"))
+    assert "No errors, but check this" in text
+    assert "Everything works." not in text

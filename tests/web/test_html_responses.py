@@ -54,6 +54,6 @@ async def test_the_documentation_page_lists_all_routes(shortener: httpx.AsyncCli
     document = (await shortener.get("/openapi.json")).json()
     for path, operations in document["paths"].items():
         for method in operations:
-            assert f"<code>{method.upper()} {path}</code>" in html
+            assert f"{method.upper()}</b> {path}</code>" in html
     anchors = set(re.findall(r'id="([^"]+)"', html))
     assert set(re.findall(r'href="#([^"]+)"', html)) <= anchors

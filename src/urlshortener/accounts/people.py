@@ -130,6 +130,15 @@ class People:
             )
         return id_
 
+    async def has_passwords(self) -> bool:
+        """Whether anybody has set a password. In a new installation, nobody has."""
+        statement = select(exists().where(people.c.password_hash.is_not(None)))
+
+        async def read(connection: AsyncConnection) -> bool:
+            return bool(await connection.scalar(statement))
+
+        return await self._database.read(read)
+
     async def find(self, email: str) -> Principal | None:
         """Return the person with this e-mail address, or None."""
         found = await self._read(people.c.email == normalise_email(email))

@@ -81,9 +81,14 @@ def preview_page(code: str, target: str, language: str) -> str:
     return _render("preview.html", language, title=Message("This short link leads to"), code=code, target=target)
 
 
-def api_documentation(info: Mapping[str, Any], routes: Sequence[Mapping[str, Any]], schemas: Mapping[str, Any]) -> str:
+def api_documentation(
+    info: Mapping[str, Any],
+    tags: Sequence[Mapping[str, str]],
+    routes: Sequence[Mapping[str, Any]],
+    schemas: Mapping[str, Any],
+) -> str:
     """Return the API documentation. web/api/docs_page.py prepares its content from the OpenAPI document."""
-    return _render("docs.html", ENGLISH, title=info["title"], info=info, routes=routes, schemas=schemas)
+    return _render("docs.html", ENGLISH, title=info["title"], info=info, tags=tags, routes=routes, schemas=schemas)
 
 
 def wants_page(accept: Iterable[str]) -> bool:

@@ -12,7 +12,9 @@ _REF = "#/components/schemas/"
 def render(document: Mapping[str, Any]) -> str:
     """Return the page as HTML."""
     schemas = document["components"]["schemas"]
-    return pages.api_documentation(document["info"], list(_routes(document, schemas)), _schemas(schemas))
+    return pages.api_documentation(
+        document["info"], document["tags"], list(_routes(document, schemas)), _schemas(schemas)
+    )
 
 
 def _routes(document: Mapping[str, Any], schemas: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
@@ -21,6 +23,7 @@ def _routes(document: Mapping[str, Any], schemas: Mapping[str, Any]) -> Iterator
             yield {
                 "method": method.upper(),
                 "path": path,
+                "tag": operation["tags"][0],
                 "anchor": operation["operationId"],
                 "summary": operation["summary"],
                 "description": operation.get("description", ""),

@@ -1,11 +1,13 @@
 """Describes which links the list shows, and in which order."""
 
 import dataclasses
+import re
 from dataclasses import dataclass
 from urllib.parse import urlencode
 
 from starlette.datastructures import QueryParams
 
+from urlshortener.errors import InvalidRequest
 from urlshortener.links.selection import (
     ACTIVE,
     CHANGED,
@@ -20,10 +22,12 @@ from urlshortener.links.selection import (
     LinkFilter,
     normalise_search,
 )
+from urlshortener.links.target_url import normalise_domain
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
 
 _MAX_SEARCH_LENGTH = 200
+_HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
 
 STATES = {
     "": Message("All links"),
@@ -77,6 +81,15 @@ class ListView:
     @property
     def is_search_too_short(self) -> bool:
         return 0 < len(normalise_search(self.q)) < MIN_SEARCH_LENGTH
+
+    @property
+    def searched_domain(self) -> str:
+        """The domain, if the search text looks like a host name. Otherwise an empty text."""
+        host = _HOST.fullmatch(self.q)
+        try:
+            return normalise_domain(host[1]) if host else ""
+        except InvalidRequest:
+            return ""
 
     @property
     def days(self) -> int:

@@ -32,6 +32,7 @@ INVITATION = "/ui/invitation"
 _OWN_PAGE = re.compile(
     r"/ui(/links/|/tags/|/clicks|/import|/keys|/people|/sessions|/live|/health|/qr-codes|\?)[!-\[\]-~]{0,2000}"
 )
+_INVALID_INVITATION = Message("This invitation was used before or has expired. Ask for a new one.")
 
 Handler = Callable[[Request, Principal], Awaitable[Response]]
 
@@ -96,7 +97,17 @@ class SignIn:
         return redirect(HOME)
 
     async def _show_form(self, request: Request) -> Response:
-        return render("sign_in.html", next=_page_after(request.query_params.get("next")))
+        return await self._form_page(request.query_params.get("next"))
+
+    async def _form_page(self, next_page: str | None, error: str = "", status: int = 200) -> Response:
+        """The sign-in page. It asks for a password only if somebody may have one."""
+        try:
+            has_passwords = await self._people.has_passwords()
+        except Unavailable:
+            has_passwords = True
+        return render(
+            "sign_in.html", status=status, next=_page_after(next_page), error=error, has_passwords=has_passwords
+        )
 
     async def _submit_form(self, request: Request) -> Response:
         self.check_same_origin(request)
@@ -110,14 +121,14 @@ class SignIn:
             limits.undo_sign_in(request.scope, email)
             raise
         except Forbidden as refusal:
-            return render("sign_in.html", status=403, next=_page_after(form.get("next")), error=refusal.message)
+            return await self._form_page(form.get("next"), refusal.message, 403)
         if token is None:
             error = (
                 Message("This is not the API key.")
                 if "key" in form
                 else Message("The e-mail address or the password is wrong.")
             )
-            return render("sign_in.html", next=_page_after(form.get("next")), error=error)
+            return await self._form_page(form.get("next"), error)
         limits.undo_sign_in(request.scope, email)
         return self._signed_in(request, token, _page_after(form.get("next")))
 
@@ -140,13 +151,13 @@ class SignIn:
         except InvalidBody as error:
             return await self._invitation_page(request.path_params["token"], error)
         if person_id is None:
-            return _invalid_invitation()
+            return await self._form_page(HOME, _INVALID_INVITATION, 410)
         return self._signed_in(request, await self._sessions.start(person_id, _user_agent(request)))
 
     async def _invitation_page(self, token: str, error: InvalidBody | None = None) -> Response:
         email = await self._people.find_invited(token)
         if email is None:
-            return _invalid_invitation()
+            return await self._form_page(HOME, _INVALID_INVITATION, 410)
         return render("invitation.html", email=email, min_length=MIN_PASSWORD_LENGTH, errors=error_messages(error))
 
     async def _use_link(self, request: Request) -> Response:
@@ -157,12 +168,7 @@ class SignIn:
         if token is None:
             if await self._find_principal(request):  # the same link again, in the same browser
                 return redirect(HOME)
-            return render(
-                "sign_in.html",
-                status=410,
-                next=HOME,
-                error=Message("This sign-in link was used before or has expired."),
-            )
+            return await self._form_page(HOME, Message("This sign-in link was used before or has expired."), 410)
         return self._signed_in(request, token)
 
     async def _sign_out(self, request: Request) -> Response:
@@ -212,11 +218,6 @@ class SignIn:
 
 def _user_agent(request: Request) -> str:
     return request.headers.get("user-agent", "")
-
-
-def _invalid_invitation() -> Response:
-    error = Message("This invitation was used before or has expired. Ask for a new one.")
-    return render("sign_in.html", status=410, next=HOME, error=error)
 
 
 def _to_sign_in(request: Request) -> Response:
