@@ -32,6 +32,7 @@ from urlshortener.web.api.people import people_router
 from urlshortener.web.api.problem_schema import problems as problem_responses
 from urlshortener.web.api.tags import tags_router
 from urlshortener.web.auth import ApiKeyAuth
+from urlshortener.web.compression import compress_page
 from urlshortener.web.health import add_health_routes
 from urlshortener.web.limits import RequestLimits
 from urlshortener.web.middleware.metrics import MetricsMiddleware
@@ -216,9 +217,9 @@ def _add_documents(app: FastAPI, prefix: str = "") -> None:
         as_json, _html = await generate_once()
         return Response(as_json, headers=problems.NO_SNIFFING, media_type="application/json")
 
-    async def docs(_: Request) -> Response:
+    async def docs(request: Request) -> Response:
         _json, html = await generate_once()
-        return html_page(html)
+        return await compress_page(request, html_page(html), is_public=True)
 
     for path in {"", prefix}:  # first, because the route `{prefix}/{code}` also matches these paths
         app.router.routes.insert(0, Route(f"{path}/openapi.json", document, include_in_schema=False))

@@ -16,9 +16,9 @@ from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidParameter, NotFound
 from urlshortener.messages import plural
 from urlshortener.principal import Principal
+from urlshortener.web.compression import accepts_gzip, compress_page
 from urlshortener.web.dashboard import TAGS
 from urlshortener.web.dashboard.labels import DIMENSION_NAMES, ROLE_NAMES, value_name
-from urlshortener.web.negotiation import preferences
 from urlshortener.web.translation import LANGUAGES, load_templates
 
 _HEADERS = {
@@ -49,11 +49,24 @@ def static_route() -> Route:
             "X-Content-Type-Options": "nosniff",
             "Vary": "Accept-Encoding",
         }
-        if "gzip" in preferences(request.headers.getlist("accept-encoding")):
+        if accepts_gzip(request):
             return Response(compressed[name], headers={**headers, "Content-Encoding": "gzip"}, media_type=_TYPES[name])
         return Response(_FILES[name], headers=headers, media_type=_TYPES[name])
 
     return Route("/ui/static/{name}", static, methods=["GET"])
+
+
+def with_compression(route: Route) -> Route:
+    """Return a route that responds like this one, with compressed pages.
+
+    Updates of a page are not compressed: they repeat its URL automatically, even if another site has chosen it.
+    """
+
+    async def endpoint(request: Request) -> Response:
+        response: Response = await route.endpoint(request)
+        return response if is_partial(request) else await compress_page(request, response)
+
+    return Route(route.path, endpoint, methods=route.methods)
 
 
 PRINCIPAL: ContextVar[Principal | None] = ContextVar("principal", default=None)

@@ -27,7 +27,7 @@ from urlshortener.web.dashboard.links import LinkPages
 from urlshortener.web.dashboard.live_page import LivePage
 from urlshortener.web.dashboard.people import PeoplePages
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
-from urlshortener.web.dashboard.render import static_route
+from urlshortener.web.dashboard.render import static_route, with_compression
 from urlshortener.web.dashboard.session_pages import SessionPages
 from urlshortener.web.dashboard.sign_in import SignIn
 from urlshortener.web.public_url import PublicUrl
@@ -86,4 +86,4 @@ def dashboard_routes(
         sign_in.protect(IMPORT + "/{id}", imports.show_links, role=Role.EDITOR),
         sign_in.protect("/ui/qr/{code:path}.{file_type}", pages.show_qr_code),
     ]
-    return [static_route(), *map(translated, routes)]
+    return [static_route(), *(with_compression(translated(route)) for route in routes)]

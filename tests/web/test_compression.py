@@ -1,0 +1,31 @@
+"""Pages are compressed, but their size does not reveal their content to other sites."""
+
+import httpx
+
+from tests.web.test_dashboard import shorten
+
+SECRET = "q7Zk2LwX9vRb4TnY"
+
+
+async def test_the_size_of_a_page_does_not_confirm_a_guess_of_another_site(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, f"https://example.com/{SECRET}")
+
+    async def bytes_saved_by_right_guess(headers: dict[str, str]) -> int:
+        right, wrong = [await browser.get(f"/ui?deleted={guess}", headers=headers) for guess in (SECRET, SECRET[::-1])]
+        return int(wrong.headers["Content-Length"]) - int(right.headers["Content-Length"])
+
+    assert await bytes_saved_by_right_guess({"Sec-Fetch-Site": "same-origin"}) > 0
+    for headers in (
+        {"Sec-Fetch-Site": "cross-site"},
+        {"Sec-Fetch-Site": "same-site"},
+        {"Sec-Fetch-Site": "same-origin", "HX-Request": "true"},
+        {},
+    ):
+        assert await bytes_saved_by_right_guess(headers) == 0, headers
+
+
+async def test_pages_are_compressed_only_for_clients_that_accept_it(browser: httpx.AsyncClient) -> None:
+    compressed, plain = [await browser.get("/ui", headers={"Accept-Encoding": each}) for each in ("gzip", "gzip;q=0")]
+    assert (compressed.headers["Content-Encoding"], plain.headers.get("Content-Encoding")) == ("gzip", None)
+    assert compressed.text == plain.text
+    assert "Accept-Encoding" in plain.headers["Vary"]
