@@ -248,6 +248,18 @@ def test_everything_works_without_javascript(chromium: Browser, system: System) 
         expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
 
 
+def test_on_a_phone_the_navigation_has_one_row_and_a_menu_without_javascript(chromium: Browser, system: System) -> None:
+    with new_page(chromium, java_script_enabled=False, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        header = page.get_by_role("banner").bounding_box()
+        assert header is not None and header["height"] < 60
+        expect(page.get_by_role("link", name="People")).to_be_hidden()
+        page.get_by_role("button", name="Menu").focus()
+        for key in ("Enter", "Tab", "Tab", "Enter"):
+            page.keyboard.press(key)
+        expect(page.get_by_role("heading", name="People")).to_be_visible()
+
+
 def test_the_qr_code_on_the_page_of_a_link_can_be_scanned_and_printed(chromium: Browser, system: System) -> None:
     with new_page(chromium, java_script_enabled=False) as page:
         sign_in(page, system)
@@ -352,6 +364,7 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
                 summary.click()
             _check(page)
         page.goto(f"{system.analytics}/docs")  # the same elements as on the larger page of the shortener
+        page.locator("summary").first.click()
         _check(page)
 
 

@@ -1,4 +1,4 @@
-from urlshortener.web.dashboard.chart import bars, round_up
+from urlshortener.web.dashboard.chart import bars, round_up, steps
 
 
 def test_the_height_of_a_bar_is_proportional_to_its_count() -> None:
@@ -17,3 +17,8 @@ def test_the_scale_ends_at_a_round_number_with_a_whole_half() -> None:
 
 def test_nothing_is_drawn_without_clicks() -> None:
     assert bars([0, 0], 0) == bars([], 0) == ""
+
+
+def test_a_line_has_a_step_for_each_count() -> None:
+    assert steps([1, 0, 2], 2) == "M0 50h1V100h1V0h1"
+    assert steps([0, 0], 2) == ""

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 HEIGHT = 100
+_GAP = 0.15  # between two bars, relative to their distance
 _MIN_HEIGHT = 2  # so that one click is visible beside a thousand
 
 
@@ -15,11 +16,10 @@ def round_up(count: int) -> int:
     return next(number * unit for number in _ROUND if number * unit >= count)
 
 
-def bars(counts: Sequence[int], highest: int, gap: float = 0.15) -> str:
+def bars(counts: Sequence[int], highest: int) -> str:
     """Return the `d` attribute of an SVG path that draws a bar for each count.
 
     The chart is `len(counts)` wide and HEIGHT high. A bar for the count `highest` has the full height.
-    `gap` is the space between two bars, relative to their distance.
 
     A single path needs much less markup than an element for each bar.
     """
@@ -27,5 +27,12 @@ def bars(counts: Sequence[int], highest: int, gap: float = 0.15) -> str:
     for position, count in enumerate(counts):
         if count:
             height = max(_MIN_HEIGHT, round(HEIGHT * count / highest, 1))
-            parts.append(f"M{position + gap / 2:g} {HEIGHT}v-{height:g}h{1 - gap:g}v{height:g}z")
+            parts.append(f"M{position + _GAP / 2:g} {HEIGHT}v-{height:g}h{1 - _GAP:g}v{height:g}z")
     return "".join(parts)
+
+
+def steps(counts: Sequence[int], highest: int) -> str:
+    """Like `bars`, but draw a line along their tops. It is empty if all counts are 0."""
+    if not any(counts):
+        return ""
+    return "M0 " + "V".join(f"{round(HEIGHT - HEIGHT * count / highest, 1):g}h1" for count in counts)

@@ -164,8 +164,8 @@ class Clicks:
         return chart.bars([count for _, count in self.graph.buckets], self.scale)
 
     @property
-    def previous_bars(self) -> str:
-        return chart.bars((self.graph.previous or [])[: len(self.graph.buckets)], self.scale, gap=0)
+    def previous_line(self) -> str:
+        return chart.steps((self.graph.previous or [])[: len(self.graph.buckets)], self.scale)
 
     @property
     def time_format(self) -> str:

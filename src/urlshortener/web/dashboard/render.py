@@ -32,12 +32,17 @@ _HEADERS = {
     "X-Robots-Tag": "noindex",
 }
 
-_TYPES = {"htmx.min.js": "text/javascript", "script.js": "text/javascript", "style.css": "text/css"}
+_TYPES = {
+    "htmx.min.js": "text/javascript",
+    "script.js": "text/javascript",
+    "style.css": "text/css",
+    "icon.svg": "image/svg+xml",
+}
 _FILES = {name: resources.files(__package__).joinpath("static", name).read_bytes() for name in _TYPES}
 
 
 def static_route() -> Route:
-    """Serves scripts and styles. Their URLs contain a hash of their content, so browsers may keep them."""
+    """Serves scripts, styles and the icon. Their URLs contain a hash of their content, so browsers may keep them."""
     compressed = {name: gzip.compress(content) for name, content in _FILES.items()}
 
     async def static(request: Request) -> Response:
