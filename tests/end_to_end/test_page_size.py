@@ -41,17 +41,15 @@ def create_full_list(system: System) -> list[str]:
     ]
 
 
-def bytes_of_first_visit(page: Page, url: str, *, is_from_other_site: bool) -> int:
+def bytes_of_first_visit(page: Page, url: str) -> int:
+    """Open the page from another site, because it is then compressed least."""
     page.goto(f"data:text/html,<a href='{url}'>Open</a>")
     sizes: list[int] = []
     network = page.context.new_cdp_session(page)
     network.on("Network.loadingFinished", lambda event: sizes.append(event["encodedDataLength"]))
     network.send("Network.enable")
     network.send("Network.clearBrowserCache")
-    if is_from_other_site:
-        page.get_by_role("link").click()
-    else:
-        page.goto(url)
+    page.get_by_role("link").click()
     page.wait_for_url(url)
     expect(page.get_by_role("heading", level=1)).to_be_visible()
     network.detach()
@@ -71,9 +69,5 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         expect(page.locator("html")).to_have_attribute("lang", "ja")
         urls = [f"{pages_of(system)}/ui{path}" for path in PAGES]
         urls += [system.shortener + path for path in ("/docs", "/link-0+", "/unknown")]
-        sizes = {
-            (url, is_from_other_site): bytes_of_first_visit(page, url, is_from_other_site=is_from_other_site)
-            for url in urls
-            for is_from_other_site in (False, True)
-        }
+        sizes = {url: bytes_of_first_visit(page, url) for url in urls}
     assert max(sizes.values()) <= MAX_BYTES, sizes

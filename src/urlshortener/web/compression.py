@@ -22,14 +22,17 @@ def accepts_gzip(request: Request) -> bool:
     return "gzip" in preferences(request.headers.getlist("accept-encoding"))
 
 
-async def compress_page(request: Request, response: Response, *, is_public: bool = False) -> Response:
-    """Compress the response if it is a page and the client accepts gzip. Return the same response."""
+async def compress_page(request: Request, response: Response, *, always_fully: bool = False) -> Response:
+    """Compress the response if it is a page and the client accepts gzip. Return the same response.
+
+    Set `always_fully` if BREACH would reveal nothing new about the page.
+    """
     if not isinstance(response, HTMLResponse):
         return response
     response.headers.add_vary_header("Accept-Encoding")
     if not response.body or not accepts_gzip(request):
         return response
-    strategy = zlib.Z_DEFAULT_STRATEGY if is_public or _is_chosen_by_reader(request) else zlib.Z_HUFFMAN_ONLY
+    strategy = zlib.Z_DEFAULT_STRATEGY if always_fully or _is_chosen_by_reader(request) else zlib.Z_HUFFMAN_ONLY
     if len(response.body) > _MAX_BYTES_IN_LOOP:
         response.body = await asyncio.to_thread(_gzip, response.body, strategy)
     else:

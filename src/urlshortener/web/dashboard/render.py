@@ -17,7 +17,7 @@ from urlshortener.errors import InvalidParameter, NotFound
 from urlshortener.messages import plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
-from urlshortener.web.dashboard import TAGS
+from urlshortener.web.dashboard import HOME, TAGS
 from urlshortener.web.dashboard.labels import DIMENSION_NAMES, ROLE_NAMES, value_name
 from urlshortener.web.translation import LANGUAGES, load_templates
 
@@ -69,7 +69,10 @@ def with_compression(route: Route) -> Route:
 
     async def endpoint(request: Request) -> Response:
         response: Response = await route.endpoint(request)
-        return response if is_partial(request) else await compress_page(request, response)
+        if is_partial(request):
+            return response
+        # Even without compression, the size of the list shows whether a search has results.
+        return await compress_page(request, response, always_fully=route.path == HOME)
 
     return Route(route.path, endpoint, methods=route.methods)
 
