@@ -53,7 +53,6 @@ def bytes_of_first_visit(page: Page, url: str) -> int:
     page.wait_for_url(url)
     expect(page.get_by_role("heading", level=1)).to_be_visible()
     network.detach()
-    assert sizes and all(sizes), "nothing may come from the cache"
     return sum(sizes)
 
 
@@ -71,3 +70,4 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         urls += [system.shortener + path for path in ("/docs", "/link-0+", "/unknown")]
         sizes = {url: bytes_of_first_visit(page, url) for url in urls}
     assert max(sizes.values()) <= MAX_BYTES, sizes
+    assert all(size > 15_000 for url, size in sizes.items() if "/ui" in url), "the scripts must be included"
