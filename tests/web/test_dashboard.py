@@ -240,7 +240,7 @@ async def test_links_are_filtered_by_their_state(browser: httpx.AsyncClient, clo
     for state in ("active", "disabled", "expired", "scheduled"):
         assert await found(browser, state=state) == [state]
     assert len(await found(browser)) == len(await found(browser, state="unknown")) == 4
-    assert '<span class="state">scheduled</span>' in (await browser.get("/ui?state=scheduled")).text
+    assert '<span class="state scheduled">scheduled</span>' in (await browser.get("/ui?state=scheduled")).text
 
 
 async def test_links_can_be_sorted(browser: httpx.AsyncClient, clock: Clock, tmp_path: Path) -> None:
@@ -637,7 +637,7 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
 async def test_the_page_of_a_link_shows_its_qr_code(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     page = (await browser.get("/ui/links/cat")).text
-    (picture,) = re.findall(r'<img src="([^"]*)"', page)
+    (picture,) = re.findall(r'<img src="(/ui/qr/[^"]*)"', page)
     assert read_svg((await browser.get(picture)).text).text == "http://s.example/cat?qr"
     vector, pixels = [await browser.get(url) for url in re.findall(r'<a href="([^"]*)" download>', page)]
     assert vector.headers["content-disposition"] == 'inline; filename="cat.svg"'

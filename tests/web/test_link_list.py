@@ -39,7 +39,7 @@ async def test_the_list_shows_the_clicks_of_each_link(
     assert "3 in 7 days 3 by QR code" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
     assert 'href="/ui/links/cat?why=1#why"' in (await browser.get("/ui")).text
-    assert "dog 2026-11-23 · https://example.com/ 0 clicks" in page
+    assert "dog 2026-11-23 example.com/ 0 clicks" in page
 
 
 @pytest.mark.parametrize("is_slow", [True, False])
