@@ -56,6 +56,7 @@ def bytes_of_first_visit(page: Page, url: str) -> int:
     return sum(sizes)
 
 
+@pytest.mark.timeout(300)
 @pytest.mark.parametrize("system", ["all in one"], indirect=True)
 def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System) -> None:
     codes = create_full_list(system)
