@@ -12,6 +12,7 @@ import pytest
 
 from tests.web.conftest import API_KEY, Clock, Links, access_event
 from tests.web.test_qr_codes import read_png, read_svg
+from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
@@ -239,7 +240,7 @@ async def test_links_are_filtered_by_their_state(browser: httpx.AsyncClient, clo
     for state in ("active", "disabled", "expired", "scheduled"):
         assert await found(browser, state=state) == [state]
     assert len(await found(browser)) == len(await found(browser, state="unknown")) == 4
-    assert '<span class="state">scheduled</span>' in (await browser.get("/ui?state=scheduled")).text
+    assert '<span class="state scheduled">scheduled</span>' in (await browser.get("/ui?state=scheduled")).text
 
 
 async def test_links_can_be_sorted(browser: httpx.AsyncClient, clock: Clock, tmp_path: Path) -> None:
@@ -295,6 +296,39 @@ async def test_a_full_list_has_at_most_60_kb(browser: httpx.AsyncClient, archive
         await archive.save(day_number(clock.at.date()) - ago, clicks)
     for language in LANGUAGES:
         assert len((await browser.get("/ui", headers={"Accept-Language": language})).content) < 60_000
+
+
+async def test_a_search_for_a_host_name_offers_the_domain_filter(browser: httpx.AsyncClient) -> None:
+    offers = {
+        "Shop.example": ["shop.example"],
+        "https://www.shop.example/": ["shop.example"],
+        "shop": [],
+        "v1.25": [],
+        "ana@shop.example": [],
+        "shop.example/page": [],
+    }
+    for text, domains in offers.items():
+        page = await browser.get("/ui", params={"q": text})
+        assert re.findall(r'href="/ui\?domain=([^"]*)"', page.text) == domains, text
+
+
+async def test_the_sign_in_page_asks_for_a_password_only_if_somebody_has_one(
+    visitor: httpx.AsyncClient, people: People
+) -> None:
+    invitation = await people.invite(ADMIN, "ana@example.org")
+    assert 'name="password"' not in (await visitor.get("/ui/sign-in")).text
+    await people.accept(invitation, "correct horse")
+    assert 'name="password"' in (await visitor.get("/ui/sign-in")).text
+
+
+async def test_the_sign_in_page_appears_without_the_database(
+    visitor: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: object) -> None:
+        raise StoreUnavailable("no answer")
+
+    monkeypatch.setattr(People, "has_passwords", fail)
+    assert 'name="password"' in (await visitor.get("/ui/sign-in")).text
 
 
 async def test_older_links_are_on_the_next_page(browser: httpx.AsyncClient, clock: Clock) -> None:
@@ -549,7 +583,7 @@ async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: S
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", n, clock.at - timedelta(days=n // 20)) for n in range(44)])
     shown = figures(await browser.get("/ui/links/cat?period=today"))
-    assert (shown["Clicks by people"], shown["Previous period"]) == ("20", "20 +0 %")
+    assert (shown["Clicks by people"], shown["Previous period"]) == ("20 +0 %", "20")
     week = figures(await browser.get("/ui/links/cat?period=7d"))
     assert (week["Clicks by people"], week["Previous period"]) == ("44", "0")
 
@@ -603,7 +637,7 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
 async def test_the_page_of_a_link_shows_its_qr_code(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     page = (await browser.get("/ui/links/cat")).text
-    (picture,) = re.findall(r'<img src="([^"]*)"', page)
+    (picture,) = re.findall(r'<img src="(/ui/qr/[^"]*)"', page)
     assert read_svg((await browser.get(picture)).text).text == "http://s.example/cat?qr"
     vector, pixels = [await browser.get(url) for url in re.findall(r'<a href="([^"]*)" download>', page)]
     assert vector.headers["content-disposition"] == 'inline; filename="cat.svg"'

@@ -17,9 +17,9 @@ from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidParameter, NotFound
 from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
-from urlshortener.web.dashboard import TAGS
+from urlshortener.web.compression import accepts_gzip, compress_page
+from urlshortener.web.dashboard import HOME, TAGS
 from urlshortener.web.dashboard.labels import DIMENSION_NAMES, ROLE_NAMES, value_name
-from urlshortener.web.negotiation import preferences
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
 _HEADERS = {
@@ -33,12 +33,17 @@ _HEADERS = {
     "X-Robots-Tag": "noindex",
 }
 
-_TYPES = {"htmx.min.js": "text/javascript", "script.js": "text/javascript", "style.css": "text/css"}
+_TYPES = {
+    "htmx.min.js": "text/javascript",
+    "script.js": "text/javascript",
+    "style.css": "text/css",
+    "icon.svg": "image/svg+xml",
+}
 _FILES = {name: resources.files(__package__).joinpath("static", name).read_bytes() for name in _TYPES}
 
 
 def static_route() -> Route:
-    """Serves scripts and styles. Their URLs contain a hash of their content, so browsers may keep them."""
+    """Serves scripts, styles and the icon. Their URLs contain a hash of their content, so browsers may keep them."""
     compressed = {name: gzip.compress(content) for name, content in _FILES.items()}
 
     async def static(request: Request) -> Response:
@@ -50,11 +55,27 @@ def static_route() -> Route:
             "X-Content-Type-Options": "nosniff",
             "Vary": "Accept-Encoding",
         }
-        if "gzip" in preferences(request.headers.getlist("accept-encoding")):
+        if accepts_gzip(request):
             return Response(compressed[name], headers={**headers, "Content-Encoding": "gzip"}, media_type=_TYPES[name])
         return Response(_FILES[name], headers=headers, media_type=_TYPES[name])
 
     return Route("/ui/static/{name}", static, methods=["GET"])
+
+
+def with_compression(route: Route) -> Route:
+    """Return a route that responds like this one, with compressed pages.
+
+    Updates of a page are not compressed: they repeat its URL automatically, even if another site has chosen it.
+    """
+
+    async def endpoint(request: Request) -> Response:
+        response: Response = await route.endpoint(request)
+        if is_partial(request):
+            return response
+        # Even without compression, the size of the list shows whether a search has results.
+        return await compress_page(request, response, always_fully=route.path == HOME)
+
+    return Route(route.path, endpoint, methods=route.methods)
 
 
 PRINCIPAL: ContextVar[Principal | None] = ContextVar("principal", default=None)
