@@ -7,7 +7,7 @@ from datetime import timedelta
 from itertools import product
 from pathlib import Path
 from typing import Any
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import pytest
 import sqlalchemy as sa
@@ -702,6 +702,25 @@ async def test_a_search_continues_after_the_newest_matches(
         codes += [link.code for link in found.links]
     expected = sorted((each for each in drafts if each.tags), key=lambda each: (each.created_at, each.id), reverse=True)
     assert codes == [each.code for each in expected]
+
+
+@pytest.mark.parametrize("selection", [LinkFilter("sale"), LinkFilter(tag="sale")])
+async def test_a_search_skips_none_of_the_links_that_were_created_together(
+    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, selection: LinkFilter
+) -> None:
+    monkeypatch.setattr(sql_repository, "_NEWEST_MATCHES", 3)
+    await store.add_many([draft(f"code-{n}", id=UUID(int=9 - n), tags=("sale",)) for n in range(5)])
+    assert [link.code for link in (await store.page(2, selection=selection)).links] == ["code-0", "code-1"]
+
+
+async def test_a_search_with_a_quotation_mark_skips_no_links(
+    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sql_repository, "_NEWEST_MATCHES", 4)
+    await store.add_many([draft(f"tag-{n}", tags=('24" screen',), created_at=later(n)) for n in range(5)])
+    await store.add_many([draft(f"title-{n}", title='24" screen', created_at=later(n)) for n in range(5, 10)])
+    page = await store.page(5, selection=LinkFilter('24" screen'))
+    assert [link.code for link in page.links] == ["title-9", "title-8", "title-7", "title-6", "title-5"]
 
 
 async def test_the_search_index_follows_changes(shop: SqlLinkRepository) -> None:

@@ -24,9 +24,9 @@ from sqlalchemy import (
     ColumnElement,
     Connection,
     FromClause,
-    Select,
     Table,
     TextClause,
+    and_,
     column,
     event,
     func,
@@ -58,6 +58,7 @@ T = TypeVar("T")
 _search = table("links_search", column("rowid"), column("links_search"))  # a full-text index, see migration 0010
 _tags = table("links_search_tags", column("tag"), column("link"))  # see migration 0020
 
+_ROW: ColumnElement[int] = literal_column("links.rowid")
 _MAX_ROW = 2**63 - 1
 _MAX_DISORDER = 1_000
 
@@ -356,11 +357,22 @@ def _is_among(
 ) -> ColumnElement[bool]:
     """Return the condition that a search in an index finds a link. `row` is the column with the link's row number."""
     matches = select(row).where(condition)
-    if newest is not None:  # rows are numbered in the order of their creation
-        matches = matches.order_by(row.desc()).limit(newest)
-        if before is not None:
-            matches = matches.where(row <= _last_row(before))
-    return literal_column("links.rowid").in_(matches)
+    if newest is None:
+        return _ROW.in_(matches)
+    if before is not None:
+        matches = matches.where(row <= _last_row(before))
+    (found,) = matches.order_by(row.desc()).limit(newest).cte().c  # rows are numbered in the order of their creation
+    return and_(_ROW.in_(select(found)), _is_newer_than(select(func.min(found)).scalar_subquery()))
+
+
+def _is_newer_than(row: ColumnElement[int]) -> ColumnElement[bool]:
+    """Return the condition that a link was created later than the links up to this row.
+
+    Links that are created together have the same time, and are listed by id. If a search found only some of them, the
+    list would skip the others.
+    """
+    latest = select(func.max(links.c.created_at)).where(_ROW.between(row - _MAX_DISORDER, row)).correlate(None)
+    return (links.c.created_at > latest.scalar_subquery()).is_(True)  # IS keeps SQLite from using the index of times
 
 
 def _last_row(before: datetime) -> ColumnElement[int]:
@@ -369,9 +381,7 @@ def _last_row(before: datetime) -> ColumnElement[int]:
     Links that are created at almost the same time may be stored in another order. So the result is the number of a link
     that was created _MAX_DISORDER links later, if there are so many.
     """
-    later: Select[tuple[int]] = select(literal_column("links.rowid")).where(
-        links.c.deleted_at.is_(None), links.c.created_at > before
-    )
+    later = select(_ROW).where(links.c.deleted_at.is_(None), links.c.created_at > before)
     found = later.order_by(links.c.created_at, links.c.id).offset(_MAX_DISORDER).limit(1).scalar_subquery()
     return func.coalesce(found, _MAX_ROW)
 
