@@ -15,6 +15,7 @@ from urlshortener.analytics import link_spaces
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.link_spaces import LinkSpaces
 from urlshortener.database.base import Database
+from urlshortener.database.schema import link_clicks
 from urlshortener.errors import StoreUnavailable
 from urlshortener.events.event import AccessEvent
 from urlshortener.links.sql_repository import SqlLinkRepository
@@ -92,8 +93,15 @@ async def test_a_new_space_is_noticed(database: Database, monkeypatch: pytest.Mo
 
 
 async def test_the_links_of_a_space_are_ranked_by_clicks(database: Database) -> None:
-    await LinkClicks(database).save([totals("cat", 4), totals("ant", 1), totals("bee", 3), totals("gone", 9)])
+    await LinkClicks(database).save([totals("cat", 4), totals("ant", 1), totals("bee", 3)])
     spaces = LinkSpaces(database)
     assert await spaces.top("team", 10, 0) == (["bee", "ant"], 2)
     assert await spaces.top("team", 1, 1) == (["ant"], 2)
     assert await spaces.top("", 10, 0) == (["cat"], 1)
+
+
+async def test_totals_that_an_earlier_version_saved_get_their_space(database: Database) -> None:
+    without_space = link_clicks.insert().values(code="ant", clicks=1, last_click_at=NOW)
+    await database.write(lambda connection: connection.execute(without_space))
+    await LinkClicks(database).save([totals("ant", 1)])
+    assert await LinkSpaces(database).top("team", 10, 0) == (["ant"], 1)

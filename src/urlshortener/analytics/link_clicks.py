@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 
-from sqlalchemy import delete, select, tuple_
+from sqlalchemy import delete, exists, select, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.analytics.repository import LinkStats
@@ -54,8 +54,12 @@ class LinkClicks:
             await self._upsert(rows)
 
     async def _find(self, codes: Collection[str]) -> Mapping[str, tuple[int, datetime]]:
+        """Return the stored totals, except those in the wrong space: versions before schema 0021 save no space."""
+        is_misplaced = exists().where(
+            links.c.code == link_clicks.c.code, IS_IN_OTHER_SPACE, links.c.space != link_clicks.c.space
+        )
         statement = select(*link_clicks.c["code", "clicks", "last_click_at"])
-        statement = statement.where(self._database.any_of(link_clicks.c.code, codes))
+        statement = statement.where(self._database.any_of(link_clicks.c.code, codes), ~is_misplaced)
 
         async def work(connection: AsyncConnection) -> Mapping[str, tuple[int, datetime]]:
             return {code: (clicks, last) for code, clicks, last in await connection.execute(statement)}
@@ -68,7 +72,7 @@ class LinkClicks:
         upsert = insert.on_conflict_do_update(
             index_elements=["code"],
             set_={"clicks": new.clicks, "last_click_at": new.last_click_at, "space": new.space},
-            where=tuple_(new.last_click_at, new.clicks) > tuple_(old.last_click_at, old.clicks),
+            where=tuple_(new.last_click_at, new.clicks) >= tuple_(old.last_click_at, old.clicks),
         )
         is_saved = self._database.any_of(links.c.code, [row["code"] for row in rows])
 

@@ -87,7 +87,7 @@ class LinkSpaces:
         count = select(func.count()).where(clicks.space == space)
         codes = await self._database.read_slowly(partial(_all, statement=page))
         ((total,),) = await self._database.read_slowly(partial(_all, statement=count))
-        # The previous version saves totals without a space. They are corrected after the next click.
+        # Versions before schema 0021 save all totals in the first space, until `LinkClicks` corrects them.
         return await self.select(space, [code for (code,) in codes]), int(total)
 
     async def _check(self) -> None:
