@@ -1,4 +1,4 @@
-"""Stores the records of closed days in the links database. Days that may still change are in the analytics store."""
+"""Stores the records of closed days in the links database. More recent days are in the analytics store."""
 
 import asyncio
 from collections import defaultdict

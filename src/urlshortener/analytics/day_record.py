@@ -62,7 +62,7 @@ TOP_LINKS_KEPT = 1000
 
 
 def in_space(name: str, space: str) -> str:
-    """The name of the record ALL_LINKS or TOP_LINKS of a space. The names alone stand for the first space."""
+    """The name of the record ALL_LINKS or TOP_LINKS of a space. Those of the first space have no suffix."""
     return f"{name}:{space}" if space else name
 
 

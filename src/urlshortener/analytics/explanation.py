@@ -144,7 +144,7 @@ class CountExplainer:
         return counts
 
     def _states_after(self, counts: _Counts) -> dict[str, str]:
-        """Return the state of each store. A failed read is considered, because an idle consumer notices no outage."""
+        """Return the state of each store. A failed read counts as an outage, which an idle consumer would miss."""
         stores = dict(self._stores())
         if counts.missing is None:
             stores["stats"] = _UNAVAILABLE
@@ -152,7 +152,7 @@ class CountExplainer:
 
 
 def _with_unknown_broker(stores: Mapping[str, str]) -> dict[str, str]:
-    """The consumer disconnects from the broker while it cannot count, so the broker may be working."""
+    """Report the broker as unknown while counting is paused, because the consumer then disconnects from it."""
     is_unknown = stores.get("stats") == stores.get("events") == _UNAVAILABLE
     return {**stores, "events": "unknown"} if is_unknown else dict(stores)
 

@@ -60,7 +60,7 @@ async def archive_days_regularly(
 async def archive_days(repository: AnalyticsRepository, archive: DayArchive, today: date, retention: Retention) -> None:
     """Move closed days to the archive, and clean it up. SQLite keeps a day until a part of its record expires."""
     oldest = day_number(today - min(retention.days, retention.quarter_hours))
-    # Move a day one day before it can be merged into its month. After the merge, the move must not be repeated.
+    # Move records a day early. If an interrupted move were repeated after the merge, they would be counted twice.
     await repository.move_closed_days(archive.save, may_keep_from=oldest + 1)
     await archive.clean_up(today, retention)
 

@@ -162,7 +162,7 @@ class AnalyticsRepository(Protocol):
         """Pass the records of each closed day to `save`, and then delete them from this store.
 
         A day is closed when it can no longer receive events. `save` is called several times for a day with many links.
-        A store on disk keeps the day `may_keep_from` and all later ones. A store in memory ignores this argument.
+        A store may keep the day `may_keep_from` and all later ones. SQLite does so; Redis moves them to save memory.
         """
         ...
 

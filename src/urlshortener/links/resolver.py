@@ -70,7 +70,7 @@ class LinkResolver:
        did not have it in a query that began after the request arrived.
     3. If the lookup fails or takes longer than 100 ms, return a stale cache entry, if it was up to date within the last
        `stale_max`. During an outage, stale entries are returned immediately, and a lookup in the background tests once
-       a second whether the database is back. If the code is not cached, a link in another case can be used.
+       a second whether the database is back. If the code is not cached, one that differs only in case is used.
     4. Otherwise, raise StoreUnavailable within a second.
     """
 

@@ -84,7 +84,7 @@ class ListView:
 
     @property
     def searched_domain(self) -> str:
-        """The domain, if the search text looks like a host name. Otherwise an empty text."""
+        """The domain in the search text, or an empty string if the text does not look like a host name."""
         host = _HOST.fullmatch(self.q)
         try:
             return normalise_domain(host[1]) if host else ""
