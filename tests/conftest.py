@@ -37,6 +37,14 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _freeze_remaining_objects() -> Iterator[None]:
+    """Do the same after each file, because the caches of libraries keep many objects of earlier tests."""
+    yield
+    gc.collect()
+    gc.freeze()
+
+
 @pytest.fixture(scope="session", autouse=True)
 def _shared_tls_context() -> Iterator[None]:
     """Load the root certificates once. httpx would load them for every client, which takes longer than a request."""
