@@ -47,7 +47,7 @@ def totals(code: str, clicks: int, last: datetime = NOW) -> LinkStats:
 
 async def saved(database: Database) -> Rows:
     async def work(connection: AsyncConnection) -> Rows:
-        return {code: (clicks, last) for code, clicks, last in await connection.execute(sa.select(table))}
+        return {code: (clicks, last) for code, clicks, last, _ in await connection.execute(sa.select(table))}
 
     return await database.read(work)
 

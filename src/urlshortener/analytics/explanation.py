@@ -103,7 +103,7 @@ class CountExplainer:
     async def explain(self, code: str) -> Explanation:
         """Explain the count of a link, as far as the stores answer. Raises NotFound."""
         if not is_link_key(code):
-            raise NotFound("No link has this code.")
+            raise NotFound(Message("No link has this code."))
         counts = await self._read_counts(code)
         stats, stores = counts.link, self._states_after(counts)
         try:
@@ -112,7 +112,7 @@ class CountExplainer:
             link, stores["links"] = None, _UNAVAILABLE
         else:
             if link is None and not (stats and stats.access_count):
-                raise NotFound("No link has this code.")
+                raise NotFound(Message("No link has this code."))
         counted = stats.access_count if stats else None
         return Explanation(
             code=code,

@@ -284,7 +284,8 @@ class LinkService:
         name = normalise_tag(name, "name")
         created = await self._repository.created_tags(space=principal.space)
         if name not in created and len(created) >= MAX_CREATED_TAGS:
-            raise InvalidBody(f"At most {MAX_CREATED_TAGS:,} tags can be created. Delete another tag first.", "name")
+            detail = Message("At most %(max)s tags can be created. Delete another tag first.", max=MAX_CREATED_TAGS)
+            raise InvalidBody(detail, "name")
         links = await self.count(principal, LinkFilter(tag=name))
         await self._repository.create_tag(name, space=principal.space)
         return TagCount(name, links)
