@@ -29,6 +29,8 @@ def read_png(content: bytes) -> zxingcpp.Barcode:
     """Read a code on white paper. A colour is as bright as its green part."""
     reader = png.Reader(bytes=content)
     _, _, lines, info = reader.read()
+    if info["planes"] > 1:  # a screenshot, which has no palette
+        return _read(bytes(line[1 :: info["planes"]]) for line in lines)
     palette = reader.palette("force") if "palette" in info else [(0, 0, 0, 255), (255, 255, 255, 255)]
     greys = bytes(255 - (255 - green) * alpha // 255 for _, green, _, alpha in palette)
     return _read(bytes(line).translate(greys.ljust(256)) for line in lines)
