@@ -19,7 +19,7 @@ from drill.suites import SUITES, Drill
 
 FOLDER = Path("drill-results")
 _EXAMPLES = """
-watch    open {page}
+watch    open {page}?next=/ui/live
          The page "Live" shows how many clicks are answered, counted and waiting. The link works once.
 create   curl http://{proxy}:8080/api/v1/urls -H 'X-Api-Key: {key}' -H 'Content-Type: application/json' \\
               -d '{{"url":"https://example.com/","code":"hello"}}'

@@ -101,6 +101,14 @@ async def test_a_sign_in_link_works_once(visitor: httpx.AsyncClient, sessions: S
     assert "was used before" in response.text
 
 
+@pytest.mark.parametrize(("wanted", "page"), [("/ui/live", "/ui/live"), ("//other.example/ui", "/ui")])
+async def test_a_sign_in_link_can_open_one_of_our_pages(
+    visitor: httpx.AsyncClient, sessions: Sessions, wanted: str, page: str
+) -> None:
+    response = await visitor.get(f"/ui/sign-in/{await sessions.create_sign_in_link()}", params={"next": wanted})
+    assert response.headers["Location"] == page
+
+
 async def test_previews_do_not_use_up_a_sign_in_link(visitor: httpx.AsyncClient, sessions: Sessions) -> None:
     link = f"/ui/sign-in/{await sessions.create_sign_in_link()}"
     assert (await visitor.get(link, headers={"Sec-Purpose": "prefetch;prerender"})).status_code == 503

@@ -169,7 +169,7 @@ class SignIn:
             if await self._find_principal(request):  # the same link again, in the same browser
                 return redirect(HOME)
             return await self._form_page(HOME, Message("This sign-in link was used before or has expired."), 410)
-        return self._signed_in(request, token)
+        return self._signed_in(request, token, _page_after(request.query_params.get("next")))
 
     async def _sign_out(self, request: Request) -> Response:
         self.check_same_origin(request)
