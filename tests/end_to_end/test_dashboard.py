@@ -186,6 +186,19 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
         expect(page.get_by_role("heading", name="40 links created")).to_be_visible()
         page.get_by_role("link", name="Print QR codes").click()
         expect(page.get_by_role("img", name="QR code of")).to_have_count(40)
+        picture = page.get_by_role("img", name="QR code of").first
+        assert f"QR code of {read_png(picture.screenshot()).text}" == f"{picture.get_attribute('aria-label')}?qr"
+
+
+def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: Browser, system: System) -> None:
+    with new_page(chromium, has_errors=True) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/live")
+        state = page.locator(".live-systems dd").first
+        page.route("**/ui/live", lambda route: route.fulfill(status=503))
+        expect(state).to_have_text("unknown")
+        page.unroute("**/ui/live")
+        expect(state).to_have_text("ok")
 
 
 def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, system: System) -> None:

@@ -175,7 +175,20 @@ async def test_new_links_can_be_downloaded_and_their_qr_codes_printed(browser: h
     assert table[0].startswith("\ufeffcode,short_url,url,title")
     assert table[1].startswith("ant,http://s.example/ant,https://example.com/a,An ant")
     page = await browser.get(f"{address}?qr")
-    assert len(re.findall('<img src="/ui/qr/', page.text)) == 2
+    assert page.text.count("QR code of") == 2
+
+
+async def test_a_long_table_is_shown_in_part_and_created_completely(browser: httpx.AsyncClient) -> None:
+    urls = [f"https://example.com/{n}" for n in range(103)]
+    checked = await check(browser, "\n".join(["url", *urls]).replace(urls[101], "no address"))
+    assert re.findall(r"Leads to, row (\d+)", checked.text)[-2:] == ["100", "102"]
+    address = (await send(browser, corrected(checked, "no address", urls[101]))).headers["Location"]
+    assert len(codes_in(await browser.get(address))) == 100
+    assert re.findall(r"https://example.com/\d+", (await browser.get(f"{address}?csv")).text) == urls
+    sheet = (await browser.get(f"{address}?qr")).text
+    assert sheet.count("QR code of") == 60
+    (all_url,) = re.findall('href="([^"]*)">Show all', sheet)
+    assert (await browser.get(html.unescape(all_url))).text.count("QR code of") == 103
 
 
 @pytest.mark.parametrize("path", ["/ui/import/0123456789abcdef", "/ui/import/0"])

@@ -141,7 +141,7 @@ async def test_a_deleted_link_can_be_found_and_restored_later(browser: httpx.Asy
 
 async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded(browser: httpx.AsyncClient) -> None:
     selected = (await change(browser, action="print", code=["cat1", "dog"])).headers["Location"]
-    assert re.findall(r'src="/ui/qr/(\w+).svg"', (await browser.get(selected)).text) == ["cat1", "dog"]
+    assert re.findall(r'"QR code of http://s.example/(\w+)"', (await browser.get(selected)).text) == ["cat1", "dog"]
     matching = (await change(browser, "/ui/change?tag=sale", action="print", all="yes")).headers["Location"]
     page = (await browser.get(matching)).text
     [zip_url] = re.findall('href="([^"]*zip=1)"', page)

@@ -61,12 +61,21 @@ def qr_code(origin: str, code: str, file_type: FileType, style: QrCodeStyle = _D
     the scheme and host of short URLs.
     """
     color, background = _colors(style)
-    # There are eight masks for a QR code. All are readable, and choosing the best one would take five times as long.
-    symbol = segno.make_qr(f"{origin}/{code}?qr", error=style.error_correction, mask=0)
+    symbol = _symbol(origin, code, style)
     draw = _svg if file_type == "svg" else _png
     name = re.sub("[^A-Za-z0-9_-]+", "-", code)
     headers = {"Content-Disposition": f'inline; filename="{name}.{file_type}"'}
     return Response(draw(symbol.matrix, style, color, background), headers=headers, media_type=MEDIA_TYPES[file_type])
+
+
+def inline_qr_code(origin: str, code: str) -> str:
+    """Return the QR code of a link as an `svg` element without a size, for use in a page."""
+    return _symbol(origin, code, _DEFAULT_STYLE).svg_inline(omitsize=True, light="#fff", svgclass=None, lineclass=None)
+
+
+def _symbol(origin: str, code: str, style: QrCodeStyle) -> segno.QRCode:
+    # There are eight masks for a QR code. All are readable, and choosing the best one would take five times as long.
+    return segno.make_qr(f"{origin}/{code}?qr", error=style.error_correction, mask=0)
 
 
 def _colors(style: QrCodeStyle) -> tuple[bytes, bytes | None]:

@@ -28,6 +28,7 @@ IMPORT = f"{HOME}/import"
 _MAX_TABLE_BYTES = 2 * 1024 * 1024
 _MAX_BYTES = 2 * _MAX_TABLE_BYTES  # the form that the page sends back is larger than the table
 _TOO_LARGE = Message("The table is larger than 2 MiB. %(advice)s", advice=ADVICE)
+_SHOWN_ROWS = 100
 _COLUMN = re.compile("column-[0-9]{1,4}")
 _ID = re.compile("[0-9a-f]{16}")
 
@@ -78,7 +79,9 @@ class ImportPages:
             return await csv_file(self._links, principal, links, origin)
         if "qr" in request.query_params:
             return await show_qr_codes(request, links, origin, request.url.path)
-        return await asyncio.to_thread(render, "imported.html", links=links, origin=origin, address=request.url.path)
+        return await asyncio.to_thread(
+            render, "imported.html", links=links, origin=origin, address=request.url.path, shown=_SHOWN_ROWS
+        )
 
     async def _submit_checked(
         self, request: Request, principal: Principal, fields: Sequence[tuple[str, bytes]], texts: Mapping[str, bytes]
@@ -162,6 +165,7 @@ async def _table_page(
         id=id_,
         errors=messages,
         count=count,
+        shown=_SHOWN_ROWS,
         labels=CHOICES,
         problem=problem,
         created_url=created_url,

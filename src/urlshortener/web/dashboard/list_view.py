@@ -37,7 +37,7 @@ STATES = {
     DISABLED: Message("Disabled"),
     DELETED: Message("Deleted"),
 }
-PERIODS = {"": Message("Last 30 days"), "7d": Message("Last 7 days")}
+PERIODS = {"": Message("Clicks: 30 days"), "7d": Message("Clicks: 7 days")}
 SORTS = {
     CREATED: Message("Newest first"),
     CHANGED: Message("Last changed"),

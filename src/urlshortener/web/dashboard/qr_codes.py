@@ -11,20 +11,35 @@ from starlette.responses import Response
 
 from urlshortener.links.link import Link
 from urlshortener.web.dashboard.render import render
-from urlshortener.web.qr_code import QrCodeStyle, qr_code
+from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 
 MAX_QR_CODES = 1_000
+_QR_CODES_ON_A_PAGE = 60
 _STYLE = QrCodeStyle(size=1024)
 _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")
 
 
 async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, back_url: str) -> Response:
-    """Return the page, or the ZIP file if the query contains `zip`. There may be at most MAX_QR_CODES links."""
+    """Return the page, or the ZIP file if the query contains `zip`. There may be at most MAX_QR_CODES links.
+
+    The page has only the first QR codes, unless the query contains `all`.
+    """
     if "zip" in request.query_params:
         headers = {"Content-Disposition": 'attachment; filename="qr-codes.zip"'}
         return Response(await _zip_file(links, origin), headers=headers, media_type="application/zip")
-    zip_url = f"{request.url.path}?{request.url.query}&zip=1"
-    return render("qr_codes.html", links=links, origin=origin, back_url=back_url, zip_url=zip_url, limit=MAX_QR_CODES)
+    shown = links if "all" in request.query_params else links[:_QR_CODES_ON_A_PAGE]
+    # Each image is drawn separately, because redirects must not wait for all of them.
+    images = [(link, await asyncio.to_thread(inline_qr_code, origin, link.code)) for link in shown]
+    return await asyncio.to_thread(
+        render,
+        "qr_codes.html",
+        images=images,
+        total=len(links),
+        origin=origin,
+        back_url=back_url,
+        address=f"{request.url.path}?{request.url.query}",
+        limit=MAX_QR_CODES,
+    )
 
 
 async def _zip_file(links: Sequence[Link], origin: str) -> bytes:

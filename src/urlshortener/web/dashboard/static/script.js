@@ -82,6 +82,11 @@ document.addEventListener("htmx:afterSettle", (event) => {
   if (event.detail.pathInfo?.anchor === "url") document.getElementById("url")?.focus();
 });
 
+// After Enter in the first field, the confirmation may be outside the window.
+document.addEventListener("htmx:afterSettle", (event) => {
+  if (event.detail.boosted) document.getElementById("saved")?.scrollIntoView({ block: "nearest" });
+});
+
 // Clicks
 
 const clicks = () => document.getElementById("clicks");
@@ -264,4 +269,12 @@ document.addEventListener("htmx:beforeRequest", (event) => {
 });
 document.addEventListener("htmx:afterSwap", (event) => {
   if (event.target.id === "live") complain(""); // the service answers again
+});
+// If an update fails, the page must not go on showing that everything works.
+document.addEventListener("htmx:afterRequest", (event) => {
+  if (event.target.id !== "live" || event.detail.successful) return;
+  for (const value of event.target.querySelectorAll("dd")) {
+    value.textContent = event.target.dataset.unknown;
+    value.className = "";
+  }
 });
