@@ -197,7 +197,7 @@ class FakeLinkRepository:
         raise NotImplementedError
 
     async def rename_created_tag(self, old: str, new: str, *, space: str = "") -> None:
-        raise NotImplementedError
+        """Do nothing: this repository has no tags without links."""
 
     async def delete_created_tag(self, name: str, *, space: str = "") -> None:
         raise NotImplementedError

@@ -113,6 +113,7 @@ async def test_previews_do_not_use_up_a_sign_in_link(visitor: httpx.AsyncClient,
     link = f"/ui/sign-in/{await sessions.create_sign_in_link()}"
     assert (await visitor.get(link, headers={"Sec-Purpose": "prefetch;prerender"})).status_code == 503
     assert (await visitor.head(link)).status_code == 503
+    assert "Automated browsers" in (await visitor.get(link, headers={"User-Agent": "Slackbot 1.0"})).text
     assert (await visitor.get(link)).status_code == 303
 
 

@@ -53,6 +53,12 @@ async def test_selected_links_are_changed_together(
         assert {*await found(browser, **query)} == codes
 
 
+async def test_links_remain_selected_after_a_change(browser: httpx.AsyncClient) -> None:
+    changed = await change(browser, action="disable", code=["cat1", "dog"])
+    page = await browser.get(changed.headers["Location"])
+    assert set(re.findall(r'name="code" value="(\w+)"[^>]* checked', page.text)) == {"cat1", "dog"}
+
+
 async def test_links_end_after_the_chosen_day(browser: httpx.AsyncClient) -> None:
     await change(browser, action="set_end", end="2026-12-24", zone="Asia/Tokyo", code="dog")
     assert "until 2026-12-24 15:00" in text_of(await browser.get("/ui"))

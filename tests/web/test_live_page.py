@@ -9,6 +9,7 @@ import pytest
 from tests.links.stores import migrated_database
 from tests.web.conftest import Clock, access_event
 from tests.web.test_dashboard import text_of
+from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.delayed_clicks import DelayedClicks
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
@@ -30,6 +31,20 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     assert "Redirects todayunknown Counted3" in page
     assert "The counts cannot be read at the moment. These are from" in page
     assert "Redisok" in page
+
+
+async def test_only_the_systems_are_shown_while_sessions_cannot_be_checked(
+    browser: httpx.AsyncClient, sessions: Sessions, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: Any) -> None:
+        raise StoreUnavailable("PostgreSQL does not answer.")
+
+    assert "Counted" in text_of(await browser.get("/ui/live"))
+    monkeypatch.setattr(sessions, "find", fail)
+    page = text_of(await browser.get("/ui/live"))
+    assert "PostgreSQLunavailable Redisok" in page
+    assert "Counted" not in page
+    assert (await browser.get("/ui")).status_code == 503
 
 
 @pytest.mark.parametrize("backend", ["sqlite", "postgresql"])

@@ -133,7 +133,7 @@ class ChangePages:
         count = (await self._links.change_many(principal, codes, change, own_hosts)).count
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
-        return _finished(view, form["action"], count)
+        return _finished(view, form["action"], count, codes)
 
     async def _change_all(
         self, principal: Principal, view: ListView, form: Mapping[str, str], change: BulkChange, own_hosts: OwnHosts
@@ -207,9 +207,9 @@ def _step(template: str, view: ListView, form: Mapping[str, str], total: int, st
     return response
 
 
-def _finished(view: ListView, action: str, count: int) -> Response:
-    """Return to the list."""
-    return redirect(view.url_of(HOME, done=action, count=count))
+def _finished(view: ListView, action: str, count: int, selected: Sequence[str] = ()) -> Response:
+    """Return to the list. The links with these codes remain selected, for another change."""
+    return redirect(view.url_of(HOME, done=action, count=count, selected=selected))
 
 
 def _day(text: str) -> str:

@@ -170,6 +170,7 @@ class LinkPages:
             parameters=PARAMETERS,
             campaigns=await self._campaigns.recent(principal) if has_form else [],
             failed=failed,
+            selected=failed.codes or request.query_params.getlist("selected"),
             created=await self._find_created(request, principal),
             deleted=await self._find_deleted(request, principal),
             message=message_of(request.query_params),

@@ -68,19 +68,29 @@ class LivePage:
         if self._reading is None or (self._reading.done() and loop_time - self._read_at > _KEPT_SECONDS):
             self._reading, self._read_at = asyncio.ensure_future(self._read(loop_time)), loop_time
         await asyncio.shield(self._reading)
-        states = self._explainer.states()
         recent = self._by_second(loop_time)
         highest = max(recent)
         return render(
             "live.html",
             counts=self._counts,
-            systems={name: states[key] for key, name in self._systems.items() if key in states},
+            systems=self._by_name(self._explainer.states()),
             path=bars(recent, highest),
             width=_SHOWN_SECONDS,
             height=HEIGHT,
             highest=highest,
             zone=reader_zone(request),
         )
+
+    def show_systems(self) -> Response:
+        """Show the page while the links database is down, so nobody can be signed in.
+
+        It contains only the states of the systems, which /ready also shows to everybody.
+        """
+        states = {**self._explainer.states(), "links": "unavailable"}
+        return render("live.html", counts=None, path=None, systems=self._by_name(states))
+
+    def _by_name(self, states: Mapping[str, str]) -> Mapping[str, str]:
+        return {name: states[key] for key, name in self._systems.items() if key in states}
 
     async def _read(self, loop_time: float) -> None:
         try:

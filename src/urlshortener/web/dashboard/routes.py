@@ -58,6 +58,7 @@ def dashboard_routes(
     keys = KeyPages(api_keys, public_url, now)
     people_pages = PeoplePages(people, public_url)
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url)
+    live = LivePage(analytics, explainer, systems, now)
     own_sessions = SessionPages(sessions, sign_in)
     routes = [
         language_route(sign_in),
@@ -73,7 +74,7 @@ def dashboard_routes(
         sign_in.protect("/ui/change", changes.show_list),
         sign_in.protect("/ui/change", changes.change, "POST", Role.EDITOR),
         sign_in.protect("/ui/restore", changes.restore, "POST", Role.EDITOR),
-        sign_in.protect(LIVE, LivePage(analytics, explainer, systems, now).show),
+        sign_in.protect(LIVE, live.show, during_outage=live.show_systems),
         sign_in.protect(KEYS, keys.show, role=Role.ADMIN),
         sign_in.protect(KEYS, keys.submit, "POST", Role.ADMIN),
         sign_in.protect(PEOPLE, people_pages.show, role=Role.ADMIN),

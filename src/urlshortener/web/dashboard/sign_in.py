@@ -33,6 +33,7 @@ _OWN_PAGE = re.compile(
     r"/ui(/links/|/tags/|/clicks|/import|/keys|/people|/sessions|/live|/health|/qr-codes|\?)[!-\[\]-~]{0,2000}"
 )
 _INVALID_INVITATION = Message("This invitation was used before or has expired. Ask for a new one.")
+_NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the API key.")
 
 Handler = Callable[[Request, Principal], Awaitable[Response]]
 
@@ -61,11 +62,27 @@ class SignIn:
             Route("/ui/sign-out", self._sign_out, methods=["POST"]),
         ]
 
-    def protect(self, path: str, handler: Handler, method: str = "GET", role: Role = Role.VIEWER) -> Route:
-        """A route whose handler is only called for people who have signed in and have this role or a higher one."""
+    def protect(
+        self,
+        path: str,
+        handler: Handler,
+        method: str = "GET",
+        role: Role = Role.VIEWER,
+        *,
+        during_outage: Callable[[], Response] | None = None,
+    ) -> Route:
+        """A route whose handler is only called for people who have signed in and have this role or a higher one.
+
+        `during_outage` answers instead while sessions cannot be checked. Its response must contain nothing private.
+        """
 
         async def endpoint(request: Request) -> Response:
-            principal = await self._find_principal(request)
+            try:
+                principal = await self._find_principal(request)
+            except Unavailable:
+                if during_outage is None:
+                    raise
+                return during_outage()
             if principal is None:
                 return _to_sign_in(request)
             if method != "GET":
@@ -161,9 +178,10 @@ class SignIn:
         return render("invitation.html", email=email, min_length=MIN_PASSWORD_LENGTH, errors=error_messages(error))
 
     async def _use_link(self, request: Request) -> Response:
-        is_preview = is_speculative(request.scope) or is_bot(request.headers.get("user-agent"))
-        if request.method == "HEAD" or is_preview:  # must not use up the link
+        if request.method == "HEAD" or is_speculative(request.scope):  # must not use up the link
             raise SpeculativeRequest(Message("Sign-in links are neither previewed nor prefetched."))
+        if is_bot(request.headers.get("user-agent")):
+            return await self._form_page(HOME, _NOT_FOR_BOTS, 403)
         token = await self._sessions.start_from_link(request.path_params["link"], _user_agent(request))
         if token is None:
             if await self._find_principal(request):  # the same link again, in the same browser
