@@ -20,10 +20,10 @@ def signed_in(url: str) -> Iterator[httpx.Client]:
 
 
 def response_ms(client: httpx.Client, path: str) -> float:
-    """Return the response time in milliseconds. Raises Lost unless the status is 200."""
+    """Return the response time in milliseconds. Raises Lost after an error, or if a page lacks its counts."""
     started = time.perf_counter()
     response = client.get(path)
-    if response.status_code != 200:
+    if response.status_code != 200 or "cannot be read at the moment" in response.text:
         raise Lost(f"{response.url}: {response.status_code} {response.text[:200]}")
     return 1000 * (time.perf_counter() - started)
 
