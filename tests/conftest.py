@@ -39,7 +39,7 @@ def pytest_collection_finish() -> None:
 
 @pytest.fixture(scope="module", autouse=True)
 def _freeze_remaining_objects() -> Iterator[None]:
-    """Do the same after each file, because the caches of libraries keep many objects of earlier tests."""
+    """After each file, exempt the remaining objects from garbage collection. Libraries cache many of them."""
     yield
     gc.collect()
     gc.freeze()

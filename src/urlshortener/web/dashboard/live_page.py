@@ -82,7 +82,7 @@ class LivePage:
         )
 
     def show_systems(self) -> Response:
-        """Show the page while the links database is down, so nobody can be signed in.
+        """Show the page while sessions cannot be checked, because the links database is down.
 
         It contains only the states of the systems, which /ready also shows to everybody.
         """
