@@ -17,6 +17,7 @@ from bench.harness.counts import counted_by_now, publish, seconds_until_counted,
 from bench.harness.results import IDLE_MIB, Goal
 from bench.harness.run import Run
 from bench.harness.services import Service, broker_of, processor_seconds, start
+from tests.local_servers.waiting import wait_until
 
 TITLE = "Counting events with one process and one Redis"
 BOTTLENECK = "Redis and RabbitMQ share a core, which is fully used, mostly by the Redis Function that counts."
@@ -73,6 +74,9 @@ def count(run: Run, processes: int, settings: Mapping[str, str] | None = None) -
         before, started = counted_by_now(*services), time.monotonic()
         used, used_by_redis = sum(map(processor_seconds, pids)), processor_seconds(redis_pid)
         seconds_until_counted(*services, expected=events, within_seconds=120)
+        # After a redelivery, the metrics include some events twice, and so reach the number too early.
+        if any(service.metrics().get("events_duplicate_total") for service in services):
+            wait_until(lambda: total(services[0].urls[0]) >= events, "all events are counted", 120)
         seconds, per_event = time.monotonic() - started, 1e6 / max(1, events - before)
         analytics_cpu_us = per_event * (sum(map(processor_seconds, pids)) - used)
         redis_cpu_us = per_event * (processor_seconds(redis_pid) - used_by_redis)
