@@ -265,13 +265,22 @@ class FewDescriptors(Process):
         return ["sh", "-c", 'ulimit -n 256; exec "$@"', "sh", *super()._command()]
 
 
+def open_idle_connections(stack: contextlib.ExitStack, url: str) -> None:
+    """Open 400 connections, and wait until the server has accepted them. Until then, it may drop other new ones.
+
+    The time limit is shorter than the 5 s after which the server would close them anyway.
+    """
+    host, port = url.removeprefix("http://").split(":")
+    for _ in range(400):
+        stack.enter_context(socket.create_connection((host, int(port)), 5))
+    wait_until(lambda: _status(f"{url}/health") == 200, "all connections are accepted", within_seconds=2)
+
+
 def test_idle_connections_cannot_exhaust_the_file_descriptors() -> None:
     with FewDescriptors("run", {}) as process, contextlib.ExitStack() as stack:
         process.start()
         for url in process.urls:
-            host, port = url.removeprefix("http://").split(":")
-            for _ in range(400):
-                stack.enter_context(socket.create_connection((host, int(port)), 5))
+            open_idle_connections(stack, url)
             assert [_status(f"{ops}/health") for ops in process.ops_urls] == [200, 200]
             assert [_status(f"{main}/health") for main in process.urls] == [200, 200]
         assert '"level":"error"' not in process.log_tail()

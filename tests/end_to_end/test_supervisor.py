@@ -19,6 +19,7 @@ import pytest
 
 from tests.end_to_end.client import create_link, wait_for_counts
 from tests.end_to_end.systems import Process, System, migrate, settings_of
+from tests.end_to_end.test_processes import open_idle_connections
 from tests.local_servers.postgresql import Postgresql
 from tests.local_servers.rabbitmq import Rabbitmq
 from tests.local_servers.redis import Redis
@@ -95,9 +96,7 @@ class FewDescriptors(Workers):
 def test_idle_connections_cannot_exhaust_the_file_descriptors(system: System) -> None:
     with FewDescriptors("shortener", system.shortener_process._settings) as process, contextlib.ExitStack() as stack:
         process.start()
-        host, port = process.urls[0].removeprefix("http://").split(":")
-        for _ in range(400):
-            stack.enter_context(socket.create_connection((host, int(port)), 5))
+        open_idle_connections(stack, process.urls[0])
         for url in (process.ops_urls[0], process.urls[0]) * 4:
             assert httpx.get(f"{url}/health", timeout=5).status_code == 200
         assert httpx.get(f"{process.ops_urls[0]}/ready", timeout=5).status_code == 200

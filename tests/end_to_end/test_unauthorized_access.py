@@ -114,8 +114,8 @@ async (requests) => Promise.all(requests.map(async ([method, path, body]) => {
 def test_a_site_whose_name_is_rebound_to_this_machine_can_neither_read_nor_change_links(
     chromium: Browser, system: System
 ) -> None:
-    target = "https://example.com/secret-plan"
-    code = create_link(system, target)
+    target = "example.com/secret-plan"  # the list shows no scheme
+    code = create_link(system, f"https://{target}")
     requests = [
         ("GET", "/ui", None),
         ("GET", "/ui/links.csv", None),
