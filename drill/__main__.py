@@ -15,7 +15,7 @@ from drill.load_generator import API_KEY
 from drill.report import write_page, write_report
 from drill.servers import PROXIES
 from drill.steady_clicks import MAX_RATE, SteadyClicks
-from drill.suites import SUITES, Drill
+from drill.suites import SUITES, Drill, describe_failure, has_passed
 
 FOLDER = Path("drill-results")
 _EXAMPLES = """
@@ -103,12 +103,15 @@ def _drill(suite: str, seed: int, rate: float, only: str, *, restart: bool) -> i
         return 2
     drill = Drill(folder, steps, seed, _Progress(), rate)
     try:
-        has_passed = drill.run(only)
+        drill.run(only)
     except KeyboardInterrupt:
         print(f"\ninterrupted; run the same command again to continue. Results so far: {folder}")
         return 130
     _write(folder, page=False)
-    return 0 if has_passed else 1
+    failed = [result for result in drill.results if not has_passed(result)]
+    for result in failed:
+        print(describe_failure(result))
+    return 1 if failed else 0
 
 
 def _write(folder: Path, *, page: bool) -> int:

@@ -103,6 +103,14 @@ def has_passed(result: Mapping[str, Any]) -> bool:
     return not result["found"]
 
 
+def describe_failure(result: Mapping[str, Any]) -> str:
+    """Name a failed step, and list its first violations, or those that a control did not cause."""
+    missing = [f"expected, but not found: {name}" for name in result["expected"] if name not in result["found"]]
+    first = {each["checker"]: each["detail"] for each in reversed(result["violations"])}
+    found = [f"{name} ({count}): {first.get(name, '')[:300]}" for name, count in result["found"].items()]
+    return "\n  ".join([f"FAILED: {result['step']} {result['control']}".strip(), *missing, *found])
+
+
 class Drill:
     """Runs the steps that have no result in the folder yet."""
 
@@ -120,8 +128,8 @@ class Drill:
         files = (self._file(step) for step in self._steps)
         return [json.loads(file.read_text()) for file in files if file.exists()]
 
-    def run(self, only: str = "") -> bool:
-        """Run the steps whose description contains `only`. Returns whether all results so far have passed."""
+    def run(self, only: str = "") -> None:
+        """Run the steps whose description contains `only`."""
         with self._stack:
             for number, step in enumerate(self._steps, 1):
                 if self._file(step).exists() or only not in step.description:
@@ -131,7 +139,6 @@ class Drill:
                 self._log(f"{title}: {step.description}")
                 self._save(step, self._run(step, number))
                 self._log(f"{title}: {self._summary(step)} ({time.monotonic() - started:.0f} s)")
-        return all(has_passed(result) for result in self.results)
 
     def _file(self, step: Step) -> Path:
         return self._folder / f"{step.name}.json"

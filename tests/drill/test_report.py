@@ -14,7 +14,7 @@ from drill.report import chart_of, write_report
 from drill.request_log import Outcome, Request, RequestLog, Stream
 from drill.run_scenario import Result
 from drill.sampler import Sample
-from drill.suites import has_passed, short
+from drill.suites import describe_failure, has_passed, short
 
 SECOND = 1_000_000_000
 
@@ -147,3 +147,13 @@ def test_503_with_retry_after_is_expected_while_postgresql_is_down() -> None:
 @pytest.mark.parametrize(("role", "how"), [("nginx", "killed"), ("shortener", "frozen 15 s"), ("node", "frozen 2 s")])
 def test_no_missed_goal_is_reported_for_faults_that_have_no_goal(role: str, how: str) -> None:
     assert missed(injection(role, how, redirects={"requests": 9, "broken": 2})) == []
+
+
+def test_a_failure_is_described_by_its_step_and_an_example_of_each_violation() -> None:
+    found = result(Violation("lost", "hot: 7 < 10", 3), Violation("lost", "cold: 0 < 1")).as_json()
+    failed = {**found, "step": "control-4", "control": "without deduplication", "expected": ["duplicated"]}
+    assert describe_failure(failed).splitlines() == [
+        "FAILED: control-4 without deduplication",
+        "  expected, but not found: duplicated",
+        "  lost (4): hot: 7 < 10",
+    ]
