@@ -73,7 +73,7 @@ drill: ## Fault injection: kill and freeze every server under load, for hours, a
 	@scripts/setup dev servers
 	@$(BIN)/python -m drill full $(ARGS)
 
-drill-short: ## Fault injection with every fault once, in about 20 minutes
+drill-short: ## Fault injection with every fault once, in about 40 minutes
 	@scripts/setup dev servers
 	@$(BIN)/python -m drill short --restart $(ARGS)
 

@@ -11,7 +11,10 @@ from dataclasses import dataclass, field
 from drill.load_generator import LoadPlan, target_of
 from drill.request_log import REDIRECTS, Outcome, Request, RequestLog, Stream
 from drill.visitors import BOTS, CLICKS, DIMENSIONS, visitor_of
-from urlshortener.analytics.redis.repository import GRACE_SECONDS
+
+# How long a count may be too low. A new Redis master accepts no writes until a replica has copied all its data, and
+# only then can events be counted again. Shorter drops are listed in the report.
+_RECOVERY_SECONDS = 15.0
 
 
 @dataclass(frozen=True)
@@ -38,7 +41,6 @@ class Evidence:
     digests: Mapping[str, str] = field(default_factory=dict)  # node → digest of all data in its Redis
     published: Mapping[str, Set[int]] = field(default_factory=dict)  # epoch → event numbers in the audit queue
     counted: Mapping[str, Set[int]] = field(default_factory=dict)  # epoch → event numbers in the counts
-    grace_seconds: float = GRACE_SECONDS  # how long a count may be too low
 
 
 def check(evidence: Evidence) -> list[Violation]:
@@ -181,9 +183,9 @@ def _drops(code: str, reads: list[Request]) -> Iterator[CountDrop]:
 
 
 def decreasing_counts(evidence: Evidence) -> Iterator[Violation]:
-    """Check that decreased counts recover within the grace period. They decrease if Redis loses its latest writes."""
+    """Check that decreased counts recover soon. They decrease if Redis loses its latest writes."""
     for drop in count_drops(evidence.log):
-        if drop.seconds > evidence.grace_seconds:
+        if drop.seconds > _RECOVERY_SECONDS:
             detail = f"{drop.code} was {drop.depth} too low for {drop.seconds:.1f} s"
             yield Violation("decreased count", detail, drop.depth, drop.started_ns)
 

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from drill.cluster import QUEUE, Cluster
 from drill.servers import NODES, PRIMARY_LEASE, Member, Postgresql, Rabbitmq, Service, wait_for
+from urlshortener.analytics.redis.repository import GRACE_SECONDS
 
 DOWN_SECONDS = 30.0
 Pick = Callable[[Cluster, random.Random], Member]
@@ -272,6 +273,7 @@ def _redis_loses_its_last_second(cluster: Cluster, rng: random.Random) -> str:
 
 def _redis_out_of_memory(cluster: Cluster, rng: random.Random) -> str:
     """Set a memory limit on all nodes that even an empty Redis exceeds."""
+    time.sleep(GRACE_SECONDS)  # so that the first events of the scenario are acknowledged, and exist only in Redis
     usual = {member: member.ask("CONFIG", "GET", "maxmemory")["maxmemory"] for member in cluster.redis}
     for member in cluster.redis:
         member.ask("CONFIG", "SET", "maxmemory", "1mb")

@@ -96,8 +96,7 @@ CONTROLS = [
         "no_replication_and_no_grace_period",
         analytics=True,
     ),
-    # Redis may evict any keys, so this is the only certain violation.
-    Control("noeviction", faults.OUT_OF_MEMORY, ["decreased count"], backends=_with_eviction),
+    Control("noeviction", faults.OUT_OF_MEMORY, ["lost"], backends=_with_eviction),
     Control("synchronous replication", faults.UNSENT, ["lost create"], backends=_with_asynchronous_replication),
     Control("write on retry", faults.CUT, ["lost create"], "no_write_on_retry", shorteners=True),
     Control("request ids", faults.DIES_BEFORE_RESPONSE, _DUPLICATED, analytics=True, settings=_NO_REQUEST_IDS),
