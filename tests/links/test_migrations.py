@@ -7,7 +7,6 @@ from typing import Any, TypeVar
 
 import pytest
 import sqlalchemy as sa
-from alembic import command
 from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
 from sqlalchemy.ext.asyncio import AsyncConnection
@@ -24,13 +23,6 @@ from urlshortener.links.sql_repository import SqlLinkRepository
 
 T = TypeVar("T")
 NEWEST = newest()
-
-
-def create_schema(connection: sa.Connection, revision: str) -> None:
-    """Create the schema of an earlier version."""
-    config = migrations._config()
-    config.attributes["connection"] = connection
-    command.upgrade(config, revision)
 
 
 class EmptyDatabase:
@@ -108,7 +100,7 @@ async def test_existing_codes_that_differ_only_in_case_keep_their_links(empty_da
     """Earlier versions allowed such codes. In any other case, the one in lower case is found, or else the oldest."""
 
     async def create(connection: AsyncConnection) -> None:
-        await connection.run_sync(create_schema, "0008")
+        await connection.run_sync(migrations.upgrade_to, "0008")
         for code, age in (("CAT", 1), ("cat", 2), ("Cat", 3), ("DOG", 2), ("Dog", 1)):
             new = draft(code, created_at=later(-age))
             values = {"id": new.id, "code": code, "target": new.target, "created_at": new.created_at}
@@ -128,7 +120,7 @@ async def test_existing_codes_that_differ_only_in_case_keep_their_links(empty_da
 
 async def test_a_link_with_an_empty_expired_url_is_repaired(empty_database: EmptyDatabase) -> None:
     async def create(connection: AsyncConnection) -> None:
-        await connection.run_sync(create_schema, "0018")
+        await connection.run_sync(migrations.upgrade_to, "0018")
         new = draft("cat")
         values = {"id": new.id, "code": new.code, "target": new.target, "expired_url": ""}
         await connection.execute(sa.insert(links).values(**values, created_at=NOW, updated_at=NOW, touched_at=NOW))
@@ -141,7 +133,7 @@ async def test_a_link_with_an_empty_expired_url_is_repaired(empty_database: Empt
 
 async def test_existing_links_are_found_by_their_tags(empty_database: EmptyDatabase) -> None:
     async def create(connection: AsyncConnection) -> None:
-        await connection.run_sync(create_schema, "0018")
+        await connection.run_sync(migrations.upgrade_to, "0018")
         new = draft()
         values = {"id": new.id, "code": new.code, "target": new.target, "tags": ("sale", '7" größe')}
         await connection.execute(sa.insert(links).values(**values, created_at=NOW, updated_at=NOW, touched_at=NOW))
@@ -172,7 +164,7 @@ async def test_a_migration_that_waits_for_a_table_does_not_block_other_reads(req
 
     database = postgresql.PostgresqlDatabase(address)
     try:
-        await database.write(lambda connection: connection.run_sync(create_schema, "0002"))
+        await database.write(lambda connection: connection.run_sync(migrations.upgrade_to, "0002"))
         reading = asyncio.create_task(database.write(read_for_long))
         migrating = asyncio.create_task(postgresql.migrate(address))
         for _ in range(20):

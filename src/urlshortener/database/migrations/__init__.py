@@ -3,15 +3,13 @@
 from dataclasses import dataclass
 from pathlib import Path
 
-from alembic import command
-from alembic.config import Config
-from alembic.migration import MigrationContext
-from alembic.script import ScriptDirectory
-from sqlalchemy import Connection, inspect
+from sqlalchemy import Connection, inspect, text
 
 from urlshortener.database.schema import metadata
 from urlshortener.errors import ConfigError
 from urlshortener.telemetry import LOG
+
+_FOLDER = Path(__file__).parent
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,21 +38,19 @@ class MigrationOutcome:
 
 def newest() -> str:
     """Return the revision that this version needs."""
-    head = ScriptDirectory.from_config(_config()).get_current_head()
-    if head is None:
-        raise RuntimeError("The package was built without its migrations.")
-    return head
+    return max(_revisions())
+
+
+def _revisions() -> set[str]:
+    """Return all revisions. The name of each script begins with its revision."""
+    return {script.name.partition("_")[0] for script in _FOLDER.glob("versions/[0-9]*.py")}
 
 
 def current(connection: Connection) -> str | None:
     """Return the revision of the database, or None if it has no tables."""
-    return MigrationContext.configure(connection).get_current_revision()
-
-
-def _config() -> Config:
-    config = Config()
-    config.set_main_option("script_location", str(Path(__file__).parent).replace("%", "%%"))
-    return config
+    if not inspect(connection).has_table("alembic_version"):
+        return None
+    return connection.execute(text("SELECT version_num FROM alembic_version")).scalar()
 
 
 def upgrade(connection: Connection) -> MigrationOutcome:
@@ -66,17 +62,23 @@ def upgrade(connection: Connection) -> MigrationOutcome:
     that adds columns takes such a lock, and keeps it until the end of its transaction. The caller must prevent
     concurrent migrations.
     """
-    config = _config()
-    config.attributes["connection"] = connection
-    scripts = ScriptDirectory.from_config(config)
     before = current(connection)
-    if before is not None and before not in {script.revision for script in scripts.walk_revisions()}:
+    if before is not None and before not in _revisions():
         _check_newer_schema(connection, before)
         return MigrationOutcome(before, before, database_is_newer=True)
     if before == newest():
         return MigrationOutcome(before, before)
-    command.upgrade(config, "head" if before is None else "+1")
+    upgrade_to(connection, "head" if before is None else "+1")
     return MigrationOutcome(before, current(connection) or "")
+
+
+def upgrade_to(connection: Connection, revision: str) -> None:
+    """Upgrade the schema to a revision. Alembic is imported only here, because it needs a lot of memory."""
+    from alembic import command, config  # noqa: PLC0415
+
+    settings = config.Config(attributes={"connection": connection})
+    settings.set_main_option("script_location", str(_FOLDER).replace("%", "%%"))
+    command.upgrade(settings, revision)
 
 
 def _check_newer_schema(connection: Connection, revision: str) -> None:
