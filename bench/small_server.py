@@ -8,7 +8,7 @@ from pathlib import Path
 import httpx
 
 from bench import all_in_one
-from bench.harness import open_loop, traffic
+from bench.harness import closed_loop, open_loop, traffic
 from bench.harness.counts import seconds_until_counted, total
 from bench.harness.response_times import response_ms, signed_in
 from bench.harness.results import Goal
@@ -17,19 +17,21 @@ from bench.harness.services import Service, processor_seconds
 
 TITLE = "A small server with an open dashboard"
 INTERPRETATION = (
-    "The service has 10,000 links and answers 1,000 redirects a second. Meanwhile, somebody opens a page every second. "
+    "The service has 10,000 links and answers 1,000 redirects a second for eleven minutes. Each request has an id "
+    "from the reverse proxy. Meanwhile, somebody opens a page every second. "
     "At the end, a person chooses a password, whose hash needs 19 MiB for a moment."
 )
 
 _RATE = 1_000
-_SECONDS = 70  # includes the jobs that run once a minute
+_SECONDS = 660  # request ids are kept for ten minutes
+_VISITS = 200_000  # combinations of visitor and link
 _PAGES = ("/ui", f"/ui/links/{traffic.code_of(1)}", "/ui/clicks", "/ui?q=page", "/ui/live", "/ui/health")
 _MEMORY = Goal(160, less_is_better=True)
 
 
 def measure(run: Run) -> None:
     service = all_in_one.started(run)
-    url, requests, used = service.urls[0], run.requests(), processor_seconds(service.pid)
+    url, requests, used = service.urls[0], _requests(run, service), processor_seconds(service.pid)
     with signed_in(url) as client, ThreadPoolExecutor(1) as thread:
         load = thread.submit(open_loop.run, url, requests, per_second=_RATE, seconds=run.scaled(_SECONDS), spins=False)
         pages = cycle(_PAGES)
@@ -46,6 +48,14 @@ def measure(run: Run) -> None:
     found = total(url)
     words = f"{waits.redirected:,} redirects, {waits.errors} errors, {found:,} counted"
     run.check(words, holds=found == waits.redirected and not waits.errors)
+
+
+def _requests(run: Run, service: Service) -> Path:
+    """Write requests with the header that the proxies in docs/one-server.md add."""
+    path, end = service.folder / "requests", b"X-Edge-Request-Id: %b\r\n\r\n" % open_loop.NUMBER
+    visits = traffic.visits(traffic.codes(traffic.CODES), run.scaled(_VISITS))
+    closed_loop.write_requests(path, [traffic.request(*visit).removesuffix(b"\r\n") + end for visit in visits])
+    return path
 
 
 def _choose_password(run: Run, service: Service, client: httpx.Client) -> None:

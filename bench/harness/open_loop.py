@@ -19,6 +19,9 @@ import msgspec
 from bench.harness import cores
 from bench.harness.http_client import HttpClient, Response
 
+NUMBER = b"{number}"
+"""In a request, this text is replaced with a number that no other request has."""
+
 _MAX_WAIT_SECONDS = 10.0  # for the last responses
 
 
@@ -87,7 +90,7 @@ def measure(
     give_up_at = started + seconds + _MAX_WAIT_SECONDS
     while len(waits) < total and (now := clock()) < give_up_at:
         while next_due <= now and sent < total and client.pending < connections:
-            client.send(address, requests[sent % count], next_due)
+            client.send(address, requests[sent % count].replace(NUMBER, b"%032d" % sent), next_due)
             lateness.append(now - next_due)
             sent += 1
             next_due = started + sent * interval

@@ -257,6 +257,19 @@ async def test_up_to_four_batches_are_counted_at_the_same_time(
         )
 
 
+async def test_the_next_batch_waits_for_the_interval_of_the_store(
+    source: FakeSource, repository: FakeRepository, clock: MonotonicClock
+) -> None:
+    repository.batch_limits = BatchLimits(events=2048, concurrent_batches=1, interval_seconds=3600)
+    repository.grace_seconds = 0
+    async with running(source, repository, clock):
+        first = source.send(*accesses(1))
+        await until(lambda: first.is_acknowledged)
+        source.send(*accesses(2))
+        await let_tasks_run()
+        assert repository.batch_sizes == [1]
+
+
 async def test_a_batch_has_at_most_2048_events(
     source: FakeSource, repository: FakeRepository, clock: MonotonicClock
 ) -> None:

@@ -128,6 +128,8 @@ class AccessConsumer:
                 await free_slots.acquire()
                 processing = group.create_task(self._process(await buffer.next_batch(limits.events)))
                 processing.add_done_callback(lambda _: free_slots.release())
+                if limits.interval_seconds:
+                    await asyncio.sleep(limits.interval_seconds)
 
     async def _process(self, deliveries: Sequence[Delivery]) -> None:
         batch = await self._record(deliveries)

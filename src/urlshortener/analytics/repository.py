@@ -20,6 +20,7 @@ class BatchLimits:
 
     events: int  # in one batch
     concurrent_batches: int
+    interval_seconds: float = 0.0  # the minimum time between the starts of two batches
 
 
 @dataclass(frozen=True, slots=True)

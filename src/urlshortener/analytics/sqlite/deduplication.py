@@ -1,7 +1,8 @@
 """Detects events and requests that were already counted, in SQLite."""
 
 import sqlite3
-from collections import deque
+from array import array
+from collections import defaultdict, deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -91,6 +92,7 @@ def to_json(values: object) -> str:
 
 # Each row has the request ids of a whole batch. An indexed row for each id would cost a page write per id.
 REQUESTS_TABLE = "CREATE TABLE requests (counted_us INTEGER NOT NULL, ids BLOB NOT NULL)"
+_BUCKETS = 8192
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,13 +112,17 @@ class CountedRequests:
     """The ids of recently counted requests (see RetryDetection), in memory. At startup, they are loaded from the file.
 
     Only the writing thread may use this object. After each commit, the caller must pass the new requests to `add`.
+
+    A set would need about 100 bytes for each id. Instead, ids are appended to a few thousand byte arrays, so the oldest
+    id is always at the start of its array. Ids are hashes, so a match across two neighbours is extremely unlikely.
     """
 
     def __init__(self, retry_detection: RetryDetection, connection: sqlite3.Connection, now_us: int) -> None:
         self._max_requests = retry_detection.max_requests
         self._window_us = retry_detection.window_seconds * 1_000_000
-        self._known: set[bytes] = set()
-        self._by_age: deque[tuple[int, Sequence[bytes]]] = deque()
+        self._buckets: defaultdict[int, bytearray] = defaultdict(bytearray)
+        self._count = 0
+        self._by_age: deque[tuple[int, Sequence[int]]] = deque()  # the time of a batch, and the bucket of each id
         for counted_us, ids in connection.execute("SELECT counted_us, ids FROM requests ORDER BY rowid"):
             self.add([ids[start : start + REQUEST_BYTES] for start in range(0, len(ids), REQUEST_BYTES)], counted_us)
         self._remove_expired(now_us)
@@ -130,20 +136,27 @@ class CountedRequests:
             request = access.request if self._window_us else None
             if request is None:
                 first.append(access)
-            elif request not in self._known and request not in requests:
+            elif request not in self._buckets[hash(request) % _BUCKETS] and request not in requests:
                 requests[request] = None
                 first.append(access)
-        has_room = len(self._known) + len(requests) <= self._max_requests
+        has_room = self._count + len(requests) <= self._max_requests
         return FirstTries(first, list(requests) if has_room else [], 0 if has_room else len(requests))
 
     def add(self, requests: Sequence[bytes], counted_us: int) -> None:
-        if requests:
-            self._known.update(requests)
-            self._by_age.append((counted_us, requests))
+        if not requests:
+            return
+        buckets = array("H", [hash(request) % _BUCKETS for request in requests])
+        for bucket, request in zip(buckets, requests, strict=True):
+            self._buckets[bucket] += request
+        self._count += len(buckets)
+        self._by_age.append((counted_us, buckets))
 
     def _remove_expired(self, now_us: int) -> None:
         while self._by_age and self._by_age[0][0] <= now_us - self._window_us:
-            self._known.difference_update(self._by_age.popleft()[1])
+            _, buckets = self._by_age.popleft()
+            for bucket in buckets:
+                del self._buckets[bucket][:REQUEST_BYTES]
+            self._count -= len(buckets)
 
     def delete_expired(self, connection: sqlite3.Connection, now_us: int) -> None:
         """Delete expired requests from the file."""
