@@ -1,12 +1,15 @@
 """How many bytes a browser with an empty cache transfers for a page, with headers, styles, scripts and images."""
 
 import random
+from collections.abc import Iterator
+from contextlib import closing
 
+import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from tests.end_to_end.client import create_link, follow_links
-from tests.end_to_end.systems import System
+from tests.end_to_end.systems import WITH_KEY, System, all_in_one
 from tests.end_to_end.test_clicks_pages import open_clicks
 from tests.end_to_end.test_dashboard import pages_of, sign_in
 
@@ -16,6 +19,7 @@ PAGES = (
     "/links/link-0?period=30d&why=1",
     "/tags/sale",
     "/clicks",
+    "/qr-codes",
     "/live",
     "/import",
     "/people",
@@ -24,6 +28,13 @@ PAGES = (
     "/sessions",
     "/sign-in",
 )
+
+
+@pytest.fixture
+def system() -> Iterator[System]:
+    with closing(all_in_one({"TRUSTED_PROXIES": "127.0.0.0/8"})) as system:
+        system.start()
+        yield system
 
 
 def create_full_list(system: System) -> list[str]:
@@ -37,8 +48,25 @@ def create_full_list(system: System) -> list[str]:
             title=noise(32).hex(),
             tags=["sale", *(noise(10).hex() for _ in range(9))],
         )
-        for number in range(26)
+        for number in range(41)
     ]
+
+
+def add_history_and_clicks(system: System, code: str) -> int:
+    """Change a link often, and follow it from many sources and countries. Return the number of clicks."""
+    rng, clicks = random.Random(0), 300
+    with httpx.Client(base_url=system.shortener, timeout=10) as client:
+        for _ in range(40):
+            change = {"url": f"https://example.com/{rng.randbytes(100).hex()}"}
+            client.patch(f"/api/v1/urls/{code}", json=change, headers=WITH_KEY).raise_for_status()
+        for number in range(clicks):
+            headers = {
+                "User-Agent": "Mozilla/5.0 (X11; Linux x86_64; rv:145.0) Gecko/20100101 Firefox/145.0",
+                "Referer": f"https://a-rather-long-host-name-{number}.example/",
+                "X-Forwarded-For": f"{rng.randrange(77, 96)}.{rng.randrange(256)}.0.1",
+            }
+            assert client.get(f"/{code}", headers=headers).status_code == 207
+    return clicks
 
 
 def bytes_of_first_visit(page: Page, url: str) -> int:
@@ -57,18 +85,33 @@ def bytes_of_first_visit(page: Page, url: str) -> int:
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("system", ["all in one"], indirect=True)
 def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System) -> None:
     codes = create_full_list(system)
     follow_links(system, codes)
+    clicks = len(codes) + add_history_and_clicks(system, codes[0])
     with chromium.new_context(timezone_id="UTC") as context:
         page = context.new_page()
         sign_in(page, system)
-        open_clicks(page, system, "/ui/clicks", len(codes))
+        open_clicks(page, system, "/ui/clicks", clicks)
+        assert page.locator(".breakdowns a[href*=country]").count() == 20
         page.get_by_role("button", name="日本語").click()  # its texts need the most bytes
         expect(page.locator("html")).to_have_attribute("lang", "ja")
         urls = [f"{pages_of(system)}/ui{path}" for path in PAGES]
         urls += [system.shortener + path for path in ("/docs", "/link-0+", "/unknown")]
         sizes = {url: bytes_of_first_visit(page, url) for url in urls}
+    print(sizes)
     assert max(sizes.values()) <= MAX_BYTES, sizes
     assert all(size > 15_000 for url, size in sizes.items() if "/ui" in url), "the scripts must be included"
+
+
+def test_more_qr_codes_are_loaded_on_request(chromium: Browser, system: System) -> None:
+    codes = [create_link(system) for _ in range(90)]
+    with chromium.new_context(timezone_id="UTC") as context:
+        page = context.new_page()
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/qr-codes")
+        shown = page.locator("#qr-codes > li .unbroken")
+        expect(shown).to_have_count(40)
+        page.get_by_role("button", name="Show all QR codes").click()
+        expect(shown).to_have_text(codes[::-1])
+        expect(page.get_by_role("progressbar")).to_have_count(0)

@@ -185,10 +185,11 @@ async def test_a_long_table_is_shown_in_part_and_created_completely(browser: htt
     address = (await send(browser, corrected(checked, "no address", urls[101]))).headers["Location"]
     assert len(codes_in(await browser.get(address))) == 100
     assert re.findall(r"https://example.com/\d+", (await browser.get(f"{address}?csv")).text) == urls
-    sheet = (await browser.get(f"{address}?qr")).text
-    assert sheet.count("QR code of") == 60
-    (all_url,) = re.findall('href="([^"]*)">Show all', sheet)
-    assert (await browser.get(html.unescape(all_url))).text.count("QR code of") == 103
+    sheets = [(await browser.get(f"{address}?qr")).text]
+    while found := re.search('href="([^"]*)">Next page', sheets[-1]):
+        sheets.append((await browser.get(html.unescape(found[1]))).text)
+    assert [sheet.count("QR code of") for sheet in sheets] == [40, 40, 23]
+    assert len(set(re.findall('QR code of [^"]*', "".join(sheets)))) == 103
 
 
 @pytest.mark.parametrize("path", ["/ui/import/0123456789abcdef", "/ui/import/0"])

@@ -8,6 +8,7 @@ Babel and the catalogues in `locales` are loaded on first use, so a process that
 
 import asyncio
 import io
+import re
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -19,6 +20,7 @@ from importlib import resources
 from typing import TYPE_CHECKING
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
+from jinja2.ext import Extension
 from markupsafe import Markup, escape
 from starlette.requests import Request
 
@@ -117,6 +119,13 @@ def country_name(code: str) -> str:
     return str(_locale(_LANGUAGE.get()).territories.get(code, code))
 
 
+class _WithoutIndentation(Extension):
+    """Removes the indentation of templates when they are loaded, so that pages are smaller."""
+
+    def preprocess(self, source: str, name: str | None, filename: str | None = None) -> str:
+        return re.sub("\n +", "\n", source)
+
+
 def load_templates(package: str) -> Environment:
     """Return the templates of a package. They translate texts in `_()` and `ngettext()`, and every Message they show.
 
@@ -125,7 +134,7 @@ def load_templates(package: str) -> Environment:
     templates = Environment(
         loader=PackageLoader(package),
         auto_reload=False,
-        extensions=["jinja2.ext.i18n"],
+        extensions=["jinja2.ext.i18n", _WithoutIndentation],
         finalize=translate,
         autoescape=True,
         undefined=StrictUndefined,

@@ -71,7 +71,8 @@ class GroupPages:
         selection = LinkFilter(tag=tag)
         page = await self._links.list(principal, MAX_LINKS, None, selection, CLICKS)
         total = len(page.links) if page.next is None else await self._links.count(principal, selection)
-        tagged = self._tagged[key] = _Tagged(LinkGroup(tuple(link.code for link in page.links)), total)
+        codes = sorted(link.code for link in page.links)  # so that the group stays the same if the ranking changes
+        tagged = self._tagged[key] = _Tagged(LinkGroup(tuple(codes)), total)
         self._tagged.move_to_end(key)
         if len(self._tagged) > _MAX_KEPT:
             self._tagged.popitem(last=False)
@@ -108,13 +109,8 @@ class GroupPages:
 
     async def _find_titles(self, principal: Principal, clicks: Clicks | None) -> Mapping[str, str | None]:
         """Return the titles of the most clicked links, by code. Deleted links have none."""
-        codes = list(clicks.top_links) if clicks else []
-        return dict(
-            zip(codes, await asyncio.gather(*(self._find_title(principal, code) for code in codes)), strict=True)
-        )
-
-    async def _find_title(self, principal: Principal, code: str) -> str | None:
-        try:
-            return (await self._links.get(principal, code)).title
-        except NotFound:
-            return None
+        if not clicks or not clicks.top_links:
+            return {}
+        codes = tuple(clicks.top_links)
+        page = await self._links.list(principal, len(codes), None, LinkFilter(codes=codes))
+        return dict.fromkeys(codes) | {link.code: link.title for link in page.links}

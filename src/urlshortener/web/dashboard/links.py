@@ -36,7 +36,15 @@ from urlshortener.web.dashboard.link_form import (
 from urlshortener.web.dashboard.list_view import PERIODS as LIST_PERIODS
 from urlshortener.web.dashboard.list_view import SORTS, STATES, ListView
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, show_qr_codes
-from urlshortener.web.dashboard.render import is_partial, is_scripted, link_url, reader_zone, redirect, render
+from urlshortener.web.dashboard.render import (
+    is_partial,
+    is_scripted,
+    link_url,
+    page_start,
+    reader_zone,
+    redirect,
+    render,
+)
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, Campaigns
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
@@ -44,7 +52,7 @@ from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
-_CHANGES_ON_A_PAGE = 100  # the graph marks changes of the target among these, too
+_MAX_CHANGES = 100  # the page shows ten at a time, and the graph marks those of the target
 
 
 class LinkPages:
@@ -234,7 +242,7 @@ class LinkPages:
         clicks, explanation, history = await asyncio.gather(
             self._clicks.read(view, link.code),
             self._clicks.explain(view, link.code),
-            self._links.history(principal, link.code, _CHANGES_ON_A_PAGE),
+            self._links.history(principal, link.code, _MAX_CHANGES),
         )
         part = render_clicks(
             view, clicks, explanation, zone, target_changes=find_target_changes(history.changes, clicks)
@@ -249,6 +257,7 @@ class LinkPages:
             is_saved="saved" in request.query_params,
             clicks=part,
             history=history,
+            first_change=page_start(request, "changes", len(history.changes)),
             describe=describe,
             view=view,
             periods=PERIODS,

@@ -10,11 +10,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.links.link import Link
-from urlshortener.web.dashboard.render import render
+from urlshortener.web.dashboard.render import page_start, render
 from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 
 MAX_QR_CODES = 1_000
-_QR_CODES_ON_A_PAGE = 60
+_QR_CODES_ON_A_PAGE = 40
 _STYLE = QrCodeStyle(size=1024)
 _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")
 
@@ -22,22 +22,23 @@ _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")
 async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, back_url: str) -> Response:
     """Return the page, or the ZIP file if the query contains `zip`. There may be at most MAX_QR_CODES links.
 
-    The page has only the first QR codes, unless the query contains `all`.
+    A page has 40 QR codes, from the position `start`. With `all`, the browser appends the following pages to it.
     """
     if "zip" in request.query_params:
         headers = {"Content-Disposition": 'attachment; filename="qr-codes.zip"'}
         return Response(await _zip_file(links, origin), headers=headers, media_type="application/zip")
-    shown = links if "all" in request.query_params else links[:_QR_CODES_ON_A_PAGE]
-    # Each image is drawn separately, because redirects must not wait for all of them.
-    images = [(link, await asyncio.to_thread(inline_qr_code, origin, link.code)) for link in shown]
-    return await asyncio.to_thread(
-        render,
+    start = page_start(request, "start", len(links))
+    shown = links[start : start + _QR_CODES_ON_A_PAGE]
+    images = await asyncio.to_thread(lambda: [(link, inline_qr_code(origin, link.code)) for link in shown])
+    return render(
         "qr_codes.html",
         images=images,
+        start=start,
         total=len(links),
+        loads_all="all" in request.query_params,
         origin=origin,
         back_url=back_url,
-        address=f"{request.url.path}?{request.url.query}",
+        address=f"{request.url.path}?{request.url.remove_query_params(['start', 'all']).query}",
         limit=MAX_QR_CODES,
     )
 

@@ -2,6 +2,7 @@
 
 import gzip
 import hashlib
+import re
 from contextvars import ContextVar
 from datetime import UTC, tzinfo
 from functools import cache
@@ -18,7 +19,7 @@ from urlshortener.errors import InvalidParameter, NotFound
 from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
-from urlshortener.web.dashboard import HOME, TAGS
+from urlshortener.web.dashboard import HOME, QR_CODES, TAGS
 from urlshortener.web.dashboard.labels import DIMENSION_NAMES, ROLE_NAMES, value_name
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
@@ -72,8 +73,8 @@ def with_compression(route: Route) -> Route:
         response: Response = await route.endpoint(request)
         if is_partial(request):
             return response
-        # Even without compression, the size of the list shows whether a search has results.
-        return await compress_page(request, response, always_fully=route.path == HOME)
+        # Even without compression, the size of these pages shows whether a search has results.
+        return await compress_page(request, response, always_fully=route.path in (HOME, QR_CODES))
 
     return Route(route.path, endpoint, methods=route.methods)
 
@@ -122,6 +123,12 @@ def is_scripted(request: Request) -> bool:
 def is_partial(request: Request) -> bool:
     """Whether the response updates only a part of the page in the browser."""
     return "hx-request" in request.headers and "hx-boosted" not in request.headers
+
+
+def page_start(request: Request, parameter: str, total: int) -> int:
+    """The position of the first of `total` items to show, from a query parameter. It is 0 unless the item exists."""
+    text = request.query_params.get(parameter, "")
+    return int(text) if re.fullmatch("[0-9]{1,9}", text) and int(text) < total else 0
 
 
 def reader_zone(request: Request) -> tzinfo:
