@@ -146,9 +146,7 @@ def test_a_count_that_decreases_must_recover_within_15_seconds(until: float, is_
 
 
 @pytest.mark.parametrize(("last", "is_violation"), [(16.5, False), (17.5, True)])
-def test_a_count_that_never_recovers_is_a_violation_after_15_seconds(
-    last: float, is_violation: bool
-) -> None:
+def test_a_count_that_never_recovers_is_a_violation_after_15_seconds(last: float, is_violation: bool) -> None:
     reads = [request(Stream.COUNT, HOT, detail=count, at=at) for count, at in (("9", 1), ("4", 2), ("4", last))]
     assert violations(evidence(*reads)) == ({"decreased count": 5} if is_violation else {})
 

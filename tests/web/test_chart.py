@@ -1,4 +1,4 @@
-from urlshortener.web.dashboard.chart import bars, round_up, steps
+from urlshortener.web.dashboard.chart import bars, line, round_up
 
 
 def test_the_height_of_a_bar_is_proportional_to_its_count() -> None:
@@ -19,6 +19,6 @@ def test_nothing_is_drawn_without_clicks() -> None:
     assert bars([0, 0], 0) == bars([], 0) == ""
 
 
-def test_a_line_has_a_step_for_each_count() -> None:
-    assert steps([1, 0, 2], 2) == "M0 50h1V100h1V0h1"
-    assert steps([0, 0], 2) == ""
+def test_a_line_has_a_point_for_each_count() -> None:
+    assert line([1, 0, 2], 2) == "M0.5 50L1.5 100L2.5 0"
+    assert line([0, 0], 2) == ""

@@ -31,8 +31,9 @@ def bars(counts: Sequence[int], highest: int) -> str:
     return "".join(parts)
 
 
-def steps(counts: Sequence[int], highest: int) -> str:
-    """Like `bars`, but draw a line along their tops. It is empty if all counts are 0."""
+def line(counts: Sequence[int], highest: int) -> str:
+    """Like `bars`, but draw a line through the middle of their tops. It is empty if all counts are 0."""
     if not any(counts):
         return ""
-    return "M0 " + "V".join(f"{round(HEIGHT - HEIGHT * count / highest, 1):g}h1" for count in counts)
+    heights = (round(HEIGHT - HEIGHT * count / highest, 1) for count in counts)
+    return "M" + "L".join(f"{position + 0.5} {height:g}" for position, height in enumerate(heights))

@@ -163,7 +163,7 @@ class Clicks:
 
     @property
     def previous_line(self) -> str:
-        return chart.steps((self.graph.previous or [])[: len(self.graph.buckets)], self.scale)
+        return chart.line((self.graph.previous or [])[: len(self.graph.buckets)], self.scale)
 
     @property
     def time_format(self) -> str:
