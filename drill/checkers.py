@@ -12,9 +12,9 @@ from drill.load_generator import LoadPlan, target_of
 from drill.request_log import REDIRECTS, Outcome, Request, RequestLog, Stream
 from drill.visitors import BOTS, CLICKS, DIMENSIONS, visitor_of
 
-# How long a count may be too low. A new Redis master accepts no writes until a replica has copied all its data, and
-# only then can events be counted again. Shorter drops are listed in the report.
-_RECOVERY_SECONDS = 15.0
+# How long a count may be too low. A new Redis master accepts no writes until it has a replica, and Sentinel checks
+# the other servers only every 10 s. Shorter drops are listed in the report.
+_RECOVERY_SECONDS = 30.0
 
 
 @dataclass(frozen=True)

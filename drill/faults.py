@@ -14,6 +14,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+import redis
+
 from drill.cluster import QUEUE, Cluster
 from drill.servers import NODES, PRIMARY_LEASE, Member, Postgresql, Rabbitmq, Service, wait_for
 from urlshortener.analytics.redis.repository import GRACE_SECONDS
@@ -271,6 +273,32 @@ def _redis_loses_its_last_second(cluster: Cluster, rng: random.Random) -> str:
     return str(master)
 
 
+def _replica_misses_a_failover(cluster: Cluster, rng: random.Random) -> str:
+    """Promote a replica while the other rejects Sentinel's command, as it does while it loads data.
+
+    The former master still has a replica then, so it accepts writes until Sentinel demotes it.
+    """
+    master, sentinel = cluster.redis_master(), cluster.sentinels[0]
+    replica = rng.choice([member for member in cluster.redis if member is not master])
+
+    def knows_priority() -> bool:
+        return [each["ip"] for each in sentinel.ask("REPLICAS") if each["slave-priority"] == "200"] == [replica.address]
+
+    def starts_failover() -> bool:
+        with contextlib.suppress(redis.RedisError):  # no replica is ready, or another failover has not ended
+            return bool(sentinel.ask("FAILOVER"))
+        return False
+
+    replica.ask("CONFIG", "SET", "replica-priority", "200")  # so that the other replica is preferred
+    wait_for(knows_priority, "Sentinel knows the priority", 60)
+    replica.ask("ACL", "SETUSER", "default", "-slaveof")
+    wait_for(starts_failover, "a failover has started", 60)
+    wait_for(lambda: sentinel.ask("MASTER")["ip"] != master.address, "the failover has ended", 60)
+    replica.ask("CONFIG", "SET", "replica-priority", "100")
+    replica.ask("ACL", "SETUSER", "default", "+slaveof")
+    return str(master)
+
+
 def _redis_out_of_memory(cluster: Cluster, rng: random.Random) -> str:
     """Set a memory limit on all nodes that even an empty Redis exceeds."""
     time.sleep(GRACE_SECONDS)  # so that the first events of the scenario are acknowledged, and exist only in Redis
@@ -405,6 +433,7 @@ DIES_BEFORE_RESPONSE = Fault("shortener", "killed after writing an access, befor
 OTHERS = [
     Fault("spool disk", "full 5 s", _spool_disk_full),
     Fault("RabbitMQ", "memory alarm 8 s", _memory_alarm),
+    Fault("Redis replica", "misses a failover", _replica_misses_a_failover, 40),
     BLOCKED_AND_KILLED,
     FROZEN_AND_KILLED,
     COUNTING_KILLED,

@@ -364,14 +364,16 @@ class Sentinel(Member):
     def _command(self) -> Sequence[str]:
         return ["redis-sentinel", str(self._settings)]
 
+    def ask(self, command: str) -> Any:
+        """Run a SENTINEL command for the monitored master."""
+        with redis.Redis(self.address, 26379, socket_timeout=2, decode_responses=True) as client:
+            return client.execute_command("SENTINEL", command, MASTER_NAME)
+
     @property
     def is_complete(self) -> bool:
         """Whether it knows both replicas and both other Sentinels."""
-        with (
-            contextlib.suppress(redis.RedisError),
-            redis.Redis(self.address, 26379, socket_timeout=2, decode_responses=True) as client,
-        ):
-            state = client.execute_command("SENTINEL", "MASTER", MASTER_NAME)
+        with contextlib.suppress(redis.RedisError):
+            state = self.ask("MASTER")
             return int(state["num-slaves"]) == int(state["num-other-sentinels"]) == len(NODES) - 1
         return False
 

@@ -217,6 +217,25 @@ async def test_counts_are_exact_after_a_failover(
     assert await accesses(store) == 400
 
 
+async def test_a_failover_is_noticed_while_the_former_master_still_accepts_writes(
+    open_repository: OpenRepository, own_redis_sentinel: RedisSentinel
+) -> None:
+    group = own_redis_sentinel
+    store = open_repository(sentinels_of(group))
+    await until_replicated(store, [event(0)])
+    await asyncio.gather(*(accesses(store) for _ in range(4)))  # leaves idle connections to the former master
+    promoted, _ = group.replicas()  # the other replica misses the failover
+    promoted.ask("REPLICAOF", "NO", "ONE")
+    for sentinel in group.sentinels:
+        sentinel.ask("SENTINEL", "REMOVE", group.master_name)
+        sentinel.ask("SENTINEL", "MONITOR", group.master_name, promoted.host, str(promoted.port), "2")
+    lost = await store.record([event(1)])
+    await store.ping()
+    assert lost.generation < store.generation, "so that the consumer records the event again"
+    assert await asyncio.gather(*(accesses(store) for _ in range(4))) == [1] * 4
+    assert (await store.record([event(1)])).counted == 1
+
+
 async def test_a_batch_without_enough_replicas_is_reported_as_not_replicated(
     open_repository: OpenRepository, own_redis_sentinel: RedisSentinel
 ) -> None:

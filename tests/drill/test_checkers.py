@@ -137,16 +137,16 @@ def test_a_request_that_was_not_sent_must_not_be_counted() -> None:
     assert violations(evidence(refused, counts={ONE_SHOT: 1, HOT: 2}))["duplicated"] == 1
 
 
-@pytest.mark.parametrize(("until", "is_violation"), [(16.5, False), (17.5, True)])
-def test_a_count_that_decreases_must_recover_within_15_seconds(until: float, is_violation: bool) -> None:
+@pytest.mark.parametrize(("until", "is_violation"), [(31.5, False), (32.5, True)])
+def test_a_count_that_decreases_must_recover_within_30_seconds(until: float, is_violation: bool) -> None:
     reads = [
         request(Stream.COUNT, HOT, detail=count, at=at) for count, at in (("9", 1), ("4", 2), ("5", 3), ("9", until))
     ]
     assert ("decreased count" in violations(evidence(*reads))) is is_violation
 
 
-@pytest.mark.parametrize(("last", "is_violation"), [(16.5, False), (17.5, True)])
-def test_a_count_that_never_recovers_is_a_violation_after_15_seconds(last: float, is_violation: bool) -> None:
+@pytest.mark.parametrize(("last", "is_violation"), [(31.5, False), (32.5, True)])
+def test_a_count_that_never_recovers_is_a_violation_after_30_seconds(last: float, is_violation: bool) -> None:
     reads = [request(Stream.COUNT, HOT, detail=count, at=at) for count, at in (("9", 1), ("4", 2), ("4", last))]
     assert violations(evidence(*reads)) == ({"decreased count": 5} if is_violation else {})
 

@@ -18,6 +18,7 @@ from urlshortener.messages import Message
 from urlshortener.telemetry import LOG, STATS_AVAILABLE, STATS_FAILOVERS
 
 _SENTINEL_SECONDS = 0.5
+_FOLLOW_SECONDS = 0.5  # between two checks of the master; must be much shorter than the grace period
 _CONNECT_SECONDS = 0.5
 _REPLY_SECONDS = 1.0  # for each reply; must be longer than the time limit of WAIT
 _CALL_SECONDS = 3.0  # for a whole call: waiting for a connection, finding the master, connecting, all replies
@@ -139,6 +140,8 @@ class RedisClient:
         self._read_slots = asyncio.Semaphore(_READ_CONNECTIONS)
         self._backoff = Backoff(_FIRST_RETRY_SECONDS, _MAX_RETRY_SECONDS)
         self._connect_delay_seconds = 0.0
+        self._master: tuple[str, int] | None = None  # the address of the latest connection
+        self._follow_at = float("-inf")
         self._closed = False
 
     async def read(self, *commands: Command) -> list[Reply]:
@@ -151,6 +154,21 @@ class RedisClient:
         """A connection for writes."""
         async with self._connection(self._write_slots) as connection:
             yield connection
+
+    async def follow_sentinels(self) -> None:
+        """Switch to another master if the Sentinels have promoted one. They are asked at most twice a second.
+
+        A failover does not always cause an error: if a replica misses it, the former master accepts writes for about
+        10 s. These writes are then discarded.
+        """
+        now = asyncio.get_running_loop().time()
+        if now < self._follow_at:
+            return
+        candidates = await self._master_candidates()
+        if candidates and candidates[0] != self._master:
+            async with self._connection(self._write_slots, is_new=True):
+                pass  # connecting has updated the generation
+        self._follow_at = now + _FOLLOW_SECONDS
 
     async def load_library(self, library: str) -> None:
         """Load a function library into the master. An existing library of the same name is never replaced.
@@ -167,11 +185,11 @@ class RedisClient:
         await self._close_idle()
 
     @contextlib.asynccontextmanager
-    async def _connection(self, slots: asyncio.Semaphore) -> AsyncIterator[ServerConnection]:
+    async def _connection(self, slots: asyncio.Semaphore, *, is_new: bool = False) -> AsyncIterator[ServerConnection]:
         connection: ServerConnection | None = None
         try:
             async with asyncio.timeout(_CALL_SECONDS), slots:
-                connection = await self._acquire()
+                connection = await (self._reconnect() if is_new else self._acquire())
                 yield connection
         except FunctionMissing:
             assert connection is not None  # the server has replied to all commands, so the connection can be reused
@@ -194,10 +212,14 @@ class RedisClient:
     async def _acquire(self) -> ServerConnection:
         while self._idle:
             connection = self._idle.pop()
-            if await connection.is_reusable():
+            if await connection.is_reusable() and connection.generation == self.generation:
                 return connection
             await connection.close()
         await asyncio.sleep(self._connect_delay_seconds)
+        return await self._connect_to_master()
+
+    async def _reconnect(self) -> ServerConnection:
+        await self._close_idle()
         return await self._connect_to_master()
 
     async def _release(self, connection: ServerConnection) -> None:
@@ -233,6 +255,7 @@ class RedisClient:
                 await connection.close()
                 raise
             else:
+                self._master = host, port
                 return connection
         raise failure
 

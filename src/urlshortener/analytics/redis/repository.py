@@ -375,6 +375,7 @@ class RedisAnalytics:
         async with self._client.write_connection() as connection:
             # Unlike PING, this fails on a server that currently accepts no writes.
             await connection.execute(("INCR", "us:beat"))
+        await self._client.follow_sentinels()
 
     async def close(self) -> None:
         await self._client.close()
