@@ -299,13 +299,25 @@ def _replica_misses_a_failover(cluster: Cluster, rng: random.Random) -> str:
     return str(master)
 
 
+def _wait_for_end_of_evictions(cluster: Cluster) -> None:
+    """Wait until no key has been evicted for a second. The keys of earlier scenarios are evicted first."""
+    totals: list[int] = []
+
+    def has_ended() -> bool:
+        totals.append(sum(member.ask("INFO", "stats")["evicted_keys"] for member in cluster.redis))
+        return len(totals) > 1 and totals[-1] == totals[-2]
+
+    wait_for(has_ended, "the end of evictions", 60, every_seconds=1)
+
+
 def _redis_out_of_memory(cluster: Cluster, rng: random.Random) -> str:
     """Set a memory limit on all nodes that even an empty Redis exceeds."""
     time.sleep(GRACE_SECONDS)  # so that the first events of the scenario are acknowledged, and exist only in Redis
     usual = {member: member.ask("CONFIG", "GET", "maxmemory")["maxmemory"] for member in cluster.redis}
     for member in cluster.redis:
         member.ask("CONFIG", "SET", "maxmemory", "1mb")
-    time.sleep(3)
+    time.sleep(2)
+    _wait_for_end_of_evictions(cluster)
     for service in cluster.analytics:
         if service.metric("breakdowns_paused"):  # has seen the low limit, and would count only totals for 5 min
             service.kill()

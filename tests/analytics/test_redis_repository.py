@@ -482,6 +482,13 @@ async def test_clean_up_deletes_the_visitors_of_links_that_are_no_longer_followe
     assert [of_code.visitors for of_code in (await store.top(10, 0)).items] == [1, 1, 1, 1]
 
 
+async def test_an_evicted_record_does_not_affect_other_links(store: RedisAnalytics, client: RedisClient) -> None:
+    await store.record([event(0, code="cat"), event(1, code="dog")])
+    await client.read(("DEL", "us:r:cat"))
+    await store.clean_up(NOW)
+    assert [link.code for link in (await store.top(10, 0)).items] == ["dog"]
+
+
 async def test_repeated_clean_up_reaches_all_links(store: RedisAnalytics, client: RedisClient) -> None:
     count, old = 25_000, NOW - 9 * DAY  # more links than one call checks
     for first in range(0, count, 5000):

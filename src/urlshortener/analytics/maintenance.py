@@ -106,9 +106,9 @@ async def _save_next(repository: AnalyticsRepository, link_clicks: LinkClicks, o
     for _ in range(_STEPS_PER_RUN):
         page = await repository.top(_LINKS_PER_STEP, offset)
         await link_clicks.save(page.items)
-        if len(page.items) < _LINKS_PER_STEP:
-            return 0
         offset += _LINKS_PER_STEP
+        if offset >= page.total:
+            return 0
     return offset
 
 

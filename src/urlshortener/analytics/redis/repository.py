@@ -178,7 +178,8 @@ class RedisAnalytics:
     async def top(self, limit: int, offset: int) -> StatsPage:
         total, *page = await self._call_reading("top", offset, limit)
         rows = zip(page[::2], page[1::2], strict=True)
-        return StatsPage([_link_stats(code.decode(), record) for code, record in rows], total)
+        # A record is missing if Redis has evicted it, because of a wrong `maxmemory-policy`.
+        return StatsPage([_link_stats(code.decode(), record) for code, record in rows if record], total)
 
     async def days(self, code: str, first: int, last: int) -> Mapping[int, DayRecord]:
         return {day: _decode_record(packed) for day, _, packed in await self._read_days([code], first, last)}

@@ -292,8 +292,9 @@ local function sweep(_, arguments)
     local cursor, found = unpack(redis.call('ZSCAN', 'us:top', swept, 'COUNT', arguments[1]))
     redis.call('SET', 'us:swept', cursor)
     for i = 1, #found, 2 do
-        local record = cmsgpack.unpack(redis.call('GET', 'us:r:' .. found[i]))
-        if record[LISTED] ~= '' and record[DAY] < first_open then
+        local packed = redis.call('GET', 'us:r:' .. found[i]) -- false if Redis has evicted it
+        local record = packed and cmsgpack.unpack(packed)
+        if record and record[LISTED] ~= '' and record[DAY] < first_open then
             record[LISTED] = ''
             redis.call('SET', 'us:r:' .. found[i], cmsgpack.pack(record))
         end
