@@ -120,7 +120,10 @@ async def _compare_counts(source: AnalyticsRepository, target: AnalyticsReposito
 
 
 async def _codes(analytics: AnalyticsRepository, offset: int) -> Sequence[str]:
-    return [link.code for link in (await analytics.top(_LINKS_AT_ONCE, offset)).items]
+    page = await analytics.top(_LINKS_AT_ONCE, offset)
+    if len(page.items) < min(_LINKS_AT_ONCE, page.total - offset):
+        raise InvalidRequest("Redis has evicted the counts of some links. Restore them from a backup, and try again.")
+    return [link.code for link in page.items]
 
 
 def find_different_secrets(source: Settings, target: Settings) -> Mapping[str, str]:
