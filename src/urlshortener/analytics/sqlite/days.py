@@ -22,6 +22,7 @@ from urlshortener.analytics.day_record import (
     quarter_hour_keys,
     update_top_links,
 )
+from urlshortener.analytics.sqlite.bulk_insert import insert_rows
 from urlshortener.analytics.sqlite.deduplication import to_json
 
 DayAndCode = tuple[int, str]
@@ -37,7 +38,7 @@ _STORED = """
 SELECT '{' || coalesce(group_concat(json_quote(code) || ':' || clicks), '') || '}' FROM day_values
 WHERE day = ? AND code IN (SELECT value FROM json_each(?))
 """
-_STORE = "INSERT OR REPLACE INTO day_values SELECT ?, key, value FROM json_each(?)"
+_STORE = "INSERT INTO day_values {rows} ON CONFLICT (day, code) DO UPDATE SET clicks = excluded.clicks"
 _FIND = """
 WITH RECURSIVE days (day) AS (
     SELECT max(?, (SELECT min(day) FROM day_values)) UNION ALL
@@ -82,17 +83,18 @@ def _count_day(
     visitors = {code: new_visitors.get((day, code), 0) for code in codes}
     clicks: dict[str, int] = {}
     for first in range(0, len(codes), _RECORDS_IN_A_STEP):
-        step = codes[first : first + _RECORDS_IN_A_STEP]
-        stored = _read_records(connection, day, step)
-        records = {code: _add(stored[code], by_code[code], visitors[code], size=len(stored[code])) for code in step}
-        connection.execute(_STORE, (day, to_json(records)))
-        clicks |= {code: record[CLICKS] for code, record in records.items()}
+        rows = []
+        for code, text in _read_records(connection, day, codes[first : first + _RECORDS_IN_A_STEP]).items():
+            record = _add(text, by_code[code], visitors[code], size=len(text))
+            clicks[code] = record[CLICKS]
+            rows.append((day, code, to_json(record)))
+        insert_rows(connection, _STORE, rows)
     all_name, top_name = in_space(ALL_LINKS, space), in_space(TOP_LINKS, space)
     stored = _read_records(connection, day, [all_name, top_name])
     sums = {all_name: _add(stored[all_name], accesses, sum(visitors.values()))}
     if update_top_links(top_links := _decode_record(stored[top_name]), clicks):
         sums[top_name] = top_links
-    connection.execute(_STORE, (day, to_json(sums)))
+    insert_rows(connection, _STORE, [(day, name, to_json(record)) for name, record in sums.items()])
 
 
 @lru_cache(256)

@@ -2,12 +2,13 @@
 
 import asyncio
 import sqlite3
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from operator import attrgetter, itemgetter
 from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, TypeVar
@@ -34,6 +35,7 @@ from urlshortener.analytics.repository import (
     RecordResult,
     StatsPage,
 )
+from urlshortener.analytics.sqlite.bulk_insert import insert_rows
 from urlshortener.analytics.sqlite.days import (
     DayAndCode,
     count_days,
@@ -56,18 +58,9 @@ Result = TypeVar("Result")
 
 _CALL_SECONDS = 5.0
 _READERS = 2
-_ADD_VISITORS = """
-INSERT OR IGNORE INTO visitors
-SELECT json_extract(value, '$[0]'), json_extract(value, '$[1]'), json_extract(value, '$[2]') FROM json_each(?)
-RETURNING day, code
-"""
-# One statement counts the whole batch. Many small statements would be slow: each one releases the interpreter lock, and
-# must then wait until the threads that handle requests release it.
+_ADD_VISITORS = "INSERT OR IGNORE INTO visitors {rows} RETURNING day, code"
 _COUNT_LINKS = """
-INSERT INTO links (code, access_count, bots, visitors, last_us)
-SELECT json_extract(value, '$[0]'), json_extract(value, '$[1]'), json_extract(value, '$[2]'),
-       json_extract(value, '$[3]'), json_extract(value, '$[4]')
-FROM json_each(?) WHERE true
+INSERT INTO links (code, access_count, bots, visitors, last_us) {rows}
 ON CONFLICT (code) DO UPDATE SET
     access_count = access_count + excluded.access_count, bots = bots + excluded.bots,
     visitors = visitors + excluded.visitors, last_us = max(last_us, excluded.last_us)
@@ -309,25 +302,21 @@ def _count(connection: sqlite3.Connection, accesses: Sequence[Access], now_us: i
         for access in accesses
         if access.visitor is not None and access.day >= first_open_day
     }
-    new_visitors = Counter(connection.execute(_ADD_VISITORS, (to_json(sorted(visitors)),)))
+    new_visitors = insert_rows(connection, _ADD_VISITORS, sorted(visitors, key=itemgetter(1)))
     _count_links(connection, accesses, new_visitors)
-    count_days(connection, [each for each in accesses if first_open_day <= each.day <= last_day], new_visitors)
+    count_days(connection, [each for each in accesses if first_open_day <= each.day <= last_day], Counter(new_visitors))
 
 
 def _count_links(
-    connection: sqlite3.Connection, accesses: Sequence[Access], new_visitors: Mapping[DayAndCode, int]
+    connection: sqlite3.Connection, accesses: Sequence[Access], new_visitors: Sequence[DayAndCode]
 ) -> None:
-    by_code: defaultdict[str, list[Access]] = defaultdict(list)
-    for access in accesses:
-        by_code[access.code].append(access)
-    visitors = Counter[str]()
-    for (_, code), count in new_visitors.items():
-        visitors[code] += count
-    rows = [
-        (code, len(same), sum(each.is_bot for each in same), visitors[code], max(each.at_us for each in same))
-        for code, same in sorted(by_code.items())  # rows are written faster in the order of the table
-    ]
-    connection.execute(_COUNT_LINKS, (to_json(rows),))
+    clicks = Counter([access.code for access in accesses])
+    bots = Counter([access.code for access in accesses if access.is_bot])
+    last_us = {access.code: access.at_us for access in sorted(accesses, key=attrgetter("at_us"))}
+    visitors = Counter([code for _, code in new_visitors])
+    codes = sorted(clicks)  # rows are written faster in the order of the table
+    rows = [(code, clicks[code], bots.get(code, 0), visitors.get(code, 0), last_us[code]) for code in codes]
+    insert_rows(connection, _COUNT_LINKS, rows)
 
 
 # ---- reading

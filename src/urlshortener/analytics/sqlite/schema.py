@@ -12,7 +12,7 @@ _WRITER_PRAGMAS = (
     "journal_mode = WAL",  # stored in the file, so it applies to the readers as well
     "synchronous = FULL",  # a commit is on disk when it returns
     "wal_autocheckpoint = 8192",  # copy the log to the file every 32 MiB: a page that changes often is copied once
-    "cache_size = -16384",  # 16 MiB, because a batch with many codes changes many pages
+    "cache_size = -8192",  # 8 MiB, because a batch with many codes changes many pages
     "temp_store = MEMORY",
 )
 
