@@ -77,7 +77,7 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
         "clicks of a tag": f"/ui/tags/{_TAG}",
         "clicks of all links": "/ui/clicks",
-        **{name: f"/ui/{name}" for name in ("people", "keys", "import", "live", "health")},
+        **{name: f"/ui/{name}" for name in ("people", "keys", "import", "live", "health", "qr-codes")},
     }
     _measure(run, f"{database}, page", pages, paths, _FAST_MS)
 

@@ -65,7 +65,7 @@ def add_history_and_clicks(system: System, code: str) -> int:
                 "Referer": f"https://a-rather-long-host-name-{number}.example/",
                 "X-Forwarded-For": f"{rng.randrange(77, 96)}.{rng.randrange(256)}.0.1",
             }
-            assert client.get(f"/{code}", headers=headers).status_code == 207
+            assert client.get(f"/{code}", headers=headers).status_code == 307
     return clicks
 
 
@@ -99,7 +99,6 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         urls = [f"{pages_of(system)}/ui{path}" for path in PAGES]
         urls += [system.shortener + path for path in ("/docs", "/link-0+", "/unknown")]
         sizes = {url: bytes_of_first_visit(page, url) for url in urls}
-    print(sizes)
     assert max(sizes.values()) <= MAX_BYTES, sizes
     assert all(size > 15_000 for url, size in sizes.items() if "/ui" in url), "the scripts must be included"
 

@@ -196,7 +196,7 @@ class DayArchive:
 
         async def work(connection: AsyncConnection) -> Mapping[str, Sequence[tuple[int, Any]]]:
             found: defaultdict[str, list[tuple[int, Any]]] = defaultdict(list)
-            for position, (code, day, clicks) in enumerate(await connection.execute(statement), 1):
+            for position, (code, day, clicks) in enumerate((await connection.execute(statement)).all(), 1):
                 found[code].append((day, decode(clicks)))
                 if position % _ROWS_PER_STEP == 0:
                     await asyncio.sleep(0)

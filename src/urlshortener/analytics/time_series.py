@@ -4,6 +4,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from functools import lru_cache
 from itertools import accumulate, pairwise
 from typing import Literal
 from zoneinfo import ZoneInfo
@@ -133,6 +134,7 @@ def _days(start: datetime, zone: tzinfo) -> Iterator[datetime]:
             last = edge
 
 
+@lru_cache(1024)
 def start_of_day(day: date, zone: tzinfo) -> datetime:
     """Return the first moment of this local date, in UTC. If the date is skipped, return the next moment after it."""
     midnight = datetime.combine(day, time(), zone)
