@@ -111,6 +111,7 @@ def test_more_qr_codes_are_loaded_on_request(chromium: Browser, system: System) 
         page.goto(f"{pages_of(system)}/ui/qr-codes")
         shown = page.locator("#qr-codes > li .unbroken")
         expect(shown).to_have_count(40)
+        create_link(system)  # must not shift the following pages
         page.get_by_role("button", name="Show all QR codes").click()
         expect(shown).to_have_text(codes[::-1])
         expect(page.get_by_role("progressbar")).to_have_count(0)

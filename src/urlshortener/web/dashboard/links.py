@@ -35,7 +35,7 @@ from urlshortener.web.dashboard.link_form import (
 )
 from urlshortener.web.dashboard.list_view import PERIODS as LIST_PERIODS
 from urlshortener.web.dashboard.list_view import SORTS, STATES, ListView
-from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, show_qr_codes
+from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, QR_CODES_ON_A_PAGE, qr_codes_page, show_qr_codes
 from urlshortener.web.dashboard.render import (
     is_partial,
     is_scripted,
@@ -52,7 +52,7 @@ from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
-_MAX_CHANGES = 100  # the page shows ten at a time, and the graph marks those of the target
+_MAX_CHANGES = 100  # the page shows ten at a time, and the graph marks target changes
 
 
 class LinkPages:
@@ -138,11 +138,19 @@ class LinkPages:
         """Show the QR codes of the links with the codes in the URL, or of the links that match its filters."""
         origin = self._public_url.of(request.scope)
         view = ListView.read(request.query_params, origin)
+        back_url = view.url(after=view.after)
         if codes := request.query_params.getlist("code")[:_LINKS_ON_A_PAGE]:
-            links: Sequence[Link] = [await self._links.get(principal, code) for code in codes]
-        else:
-            links = (await self._links.list(principal, MAX_QR_CODES, None, view.selection, view.sort)).links
-        return await show_qr_codes(request, links, origin, view.url(after=view.after))
+            links = [await self._links.get(principal, code) for code in codes]
+            return await show_qr_codes(request, links, origin, back_url)
+        # Always newest first, because other orders may change between two pages.
+        if "zip" in request.query_params:
+            page = await self._links.list(principal, MAX_QR_CODES, None, view.selection)
+            return await show_qr_codes(request, page.links, origin, back_url)
+        after = parse_cursor(request.query_params["cursor"]) if request.query_params.get("cursor") else None
+        page = await self._links.list(principal, QR_CODES_ON_A_PAGE, after, view.selection)
+        total = await self._links.count(principal, view.selection, MAX_QR_CODES)
+        cursor = format_cursor(page.next) if page.next else None
+        return await qr_codes_page(request, page.links, origin, back_url, total=total, cursor=cursor)
 
     async def show_qr_code(self, request: Request, principal: Principal) -> Response:
         """Send the QR code of a link as an SVG or PNG file."""
@@ -257,7 +265,7 @@ class LinkPages:
             is_saved="saved" in request.query_params,
             clicks=part,
             history=history,
-            first_change=page_start(request, "changes", len(history.changes)),
+            first_change=page_start(request, "changes"),
             describe=describe,
             view=view,
             periods=PERIODS,

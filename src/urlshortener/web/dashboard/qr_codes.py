@@ -5,6 +5,7 @@ import io
 import re
 import zipfile
 from collections.abc import Sequence
+from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -14,31 +15,43 @@ from urlshortener.web.dashboard.render import page_start, render
 from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 
 MAX_QR_CODES = 1_000
-_QR_CODES_ON_A_PAGE = 40
+QR_CODES_ON_A_PAGE = 40
 _STYLE = QrCodeStyle(size=1024)
 _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")
 
 
 async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, back_url: str) -> Response:
-    """Return the page, or the ZIP file if the query contains `zip`. There may be at most MAX_QR_CODES links.
-
-    A page has 40 QR codes, from the position `start`. With `all`, the browser appends the following pages to it.
-    """
+    """Return a page from the position `start` in the query, or with `zip` a file with all of these links."""
     if "zip" in request.query_params:
         headers = {"Content-Disposition": 'attachment; filename="qr-codes.zip"'}
         return Response(await _zip_file(links, origin), headers=headers, media_type="application/zip")
-    start = page_start(request, "start", len(links))
-    shown = links[start : start + _QR_CODES_ON_A_PAGE]
-    images = await asyncio.to_thread(lambda: [(link, inline_qr_code(origin, link.code)) for link in shown])
+    rest = links[page_start(request, "start") :]
+    cursor = "" if len(rest) > QR_CODES_ON_A_PAGE else None
+    return await qr_codes_page(request, rest[:QR_CODES_ON_A_PAGE], origin, back_url, total=len(links), cursor=cursor)
+
+
+async def qr_codes_page(
+    request: Request, links: Sequence[Link], origin: str, back_url: str, *, total: int, cursor: str | None
+) -> Response:
+    """Return a page with these links. `cursor` is passed to the next page; it is None if this is the last one.
+
+    If the query contains `all`, the browser loads the following pages and appends them.
+    """
+    start = page_start(request, "start")
+    end = start + len(links)
+    address = f"{request.url.path}?{request.url.remove_query_params(['start', 'cursor', 'all']).query}"
+    has_next = cursor is not None and end < MAX_QR_CODES
     return render(
         "qr_codes.html",
-        images=images,
+        images=await asyncio.to_thread(lambda: [(link, inline_qr_code(origin, link.code)) for link in links]),
         start=start,
-        total=len(links),
+        end=end,
+        total=total,
+        next_url=f"{address}&{urlencode({'start': end, 'cursor': cursor})}" if has_next else "",
         loads_all="all" in request.query_params,
         origin=origin,
         back_url=back_url,
-        address=f"{request.url.path}?{request.url.remove_query_params(['start', 'all']).query}",
+        address=address,
         limit=MAX_QR_CODES,
     )
 

@@ -125,10 +125,10 @@ def is_partial(request: Request) -> bool:
     return "hx-request" in request.headers and "hx-boosted" not in request.headers
 
 
-def page_start(request: Request, parameter: str, total: int) -> int:
-    """The position of the first of `total` items to show, from a query parameter. It is 0 unless the item exists."""
+def page_start(request: Request, parameter: str) -> int:
+    """Return the position of the first item to show, from a query parameter; 0 if it is missing or invalid."""
     text = request.query_params.get(parameter, "")
-    return int(text) if re.fullmatch("[0-9]{1,9}", text) and int(text) < total else 0
+    return int(text) if re.fullmatch("[0-9]{1,4}", text) else 0
 
 
 def reader_zone(request: Request) -> tzinfo:
