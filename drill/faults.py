@@ -284,7 +284,7 @@ def _replica_misses_a_failover(cluster: Cluster, rng: random.Random) -> str:
     def knows_priority() -> bool:
         return [each["ip"] for each in sentinel.ask("REPLICAS") if each["slave-priority"] == "200"] == [replica.address]
 
-    def starts_failover() -> bool:
+    def try_failover() -> bool:
         with contextlib.suppress(redis.RedisError):  # no replica is ready, or another failover has not ended
             return bool(sentinel.ask("FAILOVER"))
         return False
@@ -292,7 +292,7 @@ def _replica_misses_a_failover(cluster: Cluster, rng: random.Random) -> str:
     replica.ask("CONFIG", "SET", "replica-priority", "200")  # so that the other replica is preferred
     wait_for(knows_priority, "Sentinel knows the priority", 60)
     replica.ask("ACL", "SETUSER", "default", "-slaveof")
-    wait_for(starts_failover, "a failover has started", 60)
+    wait_for(try_failover, "a failover has started", 60)
     wait_for(lambda: sentinel.ask("MASTER")["ip"] != master.address, "the failover has ended", 60)
     replica.ask("CONFIG", "SET", "replica-priority", "100")
     replica.ask("ACL", "SETUSER", "default", "+slaveof")

@@ -104,7 +104,7 @@ def has_passed(result: Mapping[str, Any]) -> bool:
 
 
 def describe_failure(result: Mapping[str, Any]) -> str:
-    """Name a failed step, and list its first violations, or those that a control did not cause."""
+    """Name a failed step, with an example of each violation, and any expected violations that are missing."""
     missing = [f"expected, but not found: {name}" for name in result["expected"] if name not in result["found"]]
     first = {each["checker"]: each["detail"] for each in reversed(result["violations"])}
     found = [f"{name} ({count}): {first.get(name, '')[:300]}" for name, count in result["found"].items()]

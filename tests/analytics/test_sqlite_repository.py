@@ -317,7 +317,7 @@ async def test_request_ids_are_deleted_from_memory_and_file_after_the_window(
     await stats.record([event_with_request(seq, f"r{seq}") for seq in range(100)])
     clock.now += timedelta(minutes=10)
     await stats.record([event_with_request(100, "r100")])
-    assert len(stats._counted_requests._known) == 1
+    assert sum(map(len, stats._counted_requests._buckets.values())) == 8
     await stats.clean_up(clock.now)
     assert query(path, "SELECT length(ids) FROM requests") == [(8,)]
 

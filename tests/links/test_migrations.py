@@ -9,6 +9,7 @@ import pytest
 import sqlalchemy as sa
 from alembic.autogenerate import compare_metadata
 from alembic.migration import MigrationContext
+from alembic.script import ScriptDirectory
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from tests.links.stores import NOW, draft, later, opened, servers
@@ -47,6 +48,12 @@ def empty_database(request: pytest.FixtureRequest, tmp_path: Path) -> EmptyDatab
         return EmptyDatabase(lambda: sqlite.migrate(path), lambda: sqlite.SqliteDatabase(path))
     address = servers(request.getfixturevalue("database"), request.getfixturevalue("postgresql"))
     return EmptyDatabase(lambda: postgresql.migrate(address), lambda: postgresql.PostgresqlDatabase(address))
+
+
+def test_the_name_of_each_script_begins_with_its_revision() -> None:
+    scripts = list(ScriptDirectory(str(Path(migrations.__file__).parent)).walk_revisions())
+    assert scripts[0].revision == NEWEST
+    assert [Path(script.path).name[:5] for script in scripts] == [f"{script.revision}_" for script in scripts]
 
 
 async def test_an_empty_database_gets_the_newest_schema_once(empty_database: EmptyDatabase) -> None:

@@ -50,10 +50,10 @@ class AccessConsumer:
     in one atomic call. Then the batch is acknowledged.
 
     **Acknowledgement may be delayed.** A Redis server that fails over or is killed may lose its latest counts. So a
-    batch is acknowledged only if it is replicated, and if the same server process still answers `grace_seconds` after
-    it recorded the batch. Until then, the broker keeps the events. If another process answers, the batch is recorded
-    again, and the identity of each event prevents double counting. A store without a grace period never loses a batch,
-    so its batches are acknowledged as soon as they are recorded.
+    batch is acknowledged only if it is replicated, and if the same server process is still the master `grace_seconds`
+    after it recorded the batch. Until then, the broker keeps the events. If the master has changed, the batch is
+    recorded again, and the identity of each event prevents double counting. A store without a grace period never loses
+    a batch, so its batches are acknowledged as soon as they are recorded.
 
     **While the store is unavailable, nothing is consumed.** All unacknowledged deliveries return to the source, and are
     received again when the store accepts writes. So each event is redelivered only once, even in a long outage. Too

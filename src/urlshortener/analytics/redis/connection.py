@@ -18,7 +18,7 @@ from urlshortener.messages import Message
 from urlshortener.telemetry import LOG, STATS_AVAILABLE, STATS_FAILOVERS
 
 _SENTINEL_SECONDS = 0.5
-_FOLLOW_SECONDS = 0.5  # between two checks of the master; must be much shorter than the grace period
+_MASTER_CHECK_SECONDS = 0.5  # must be much shorter than the grace period
 _CONNECT_SECONDS = 0.5
 _REPLY_SECONDS = 1.0  # for each reply; must be longer than the time limit of WAIT
 _CALL_SECONDS = 3.0  # for a whole call: waiting for a connection, finding the master, connecting, all replies
@@ -141,7 +141,7 @@ class RedisClient:
         self._backoff = Backoff(_FIRST_RETRY_SECONDS, _MAX_RETRY_SECONDS)
         self._connect_delay_seconds = 0.0
         self._master: tuple[str, int] | None = None  # the address of the latest connection
-        self._follow_at = float("-inf")
+        self._next_master_check_at = float("-inf")
         self._closed = False
 
     async def read(self, *commands: Command) -> list[Reply]:
@@ -162,13 +162,15 @@ class RedisClient:
         10 s. These writes are then discarded.
         """
         now = asyncio.get_running_loop().time()
-        if now < self._follow_at:
+        if now < self._next_master_check_at:
             return
         candidates = await self._master_candidates()
-        if candidates and candidates[0] != self._master:
-            async with self._connection(self._write_slots, is_new=True):
+        if not candidates:
+            return
+        if candidates[0] != self._master:
+            async with self._connection(self._write_slots, reconnect=True):
                 pass  # connecting has updated the generation
-        self._follow_at = now + _FOLLOW_SECONDS
+        self._next_master_check_at = now + _MASTER_CHECK_SECONDS
 
     async def load_library(self, library: str) -> None:
         """Load a function library into the master. An existing library of the same name is never replaced.
@@ -185,11 +187,13 @@ class RedisClient:
         await self._close_idle()
 
     @contextlib.asynccontextmanager
-    async def _connection(self, slots: asyncio.Semaphore, *, is_new: bool = False) -> AsyncIterator[ServerConnection]:
+    async def _connection(
+        self, slots: asyncio.Semaphore, *, reconnect: bool = False
+    ) -> AsyncIterator[ServerConnection]:
         connection: ServerConnection | None = None
         try:
             async with asyncio.timeout(_CALL_SECONDS), slots:
-                connection = await (self._reconnect() if is_new else self._acquire())
+                connection = await (self._reconnect() if reconnect else self._acquire())
                 yield connection
         except FunctionMissing:
             assert connection is not None  # the server has replied to all commands, so the connection can be reused
@@ -216,11 +220,12 @@ class RedisClient:
                 return connection
             await connection.close()
         await asyncio.sleep(self._connect_delay_seconds)
-        return await self._connect_to_master()
+        return await self._connect_to_master(await self._master_candidates())
 
     async def _reconnect(self) -> ServerConnection:
+        """Connect only to the server that most Sentinels report, because any other may be a former master."""
         await self._close_idle()
-        return await self._connect_to_master()
+        return await self._connect_to_master((await self._master_candidates())[:1])
 
     async def _release(self, connection: ServerConnection) -> None:
         if connection.generation == self.generation and not self._closed:
@@ -241,13 +246,13 @@ class RedisClient:
         while self._idle:
             await self._idle.pop().close()
 
-    async def _connect_to_master(self) -> ServerConnection:
+    async def _connect_to_master(self, candidates: Sequence[tuple[str, int]]) -> ServerConnection:
         """Connect to the first candidate that reports that it is the master."""
         failure: Exception = _NoMaster()
-        for host, port in await self._master_candidates():
+        for host, port in candidates:
             connection = make_connection(host, port, self.address)
             try:
-                await self._check_server(connection)
+                await self._check_server(connection, (host, port))
             except (RedisError, OSError, TimeoutError) as error:
                 await connection.close()
                 failure = error
@@ -255,7 +260,6 @@ class RedisClient:
                 await connection.close()
                 raise
             else:
-                self._master = host, port
                 return connection
         raise failure
 
@@ -268,16 +272,19 @@ class RedisClient:
                 # A Sentinel may have outdated information, so begin with the address that most Sentinels report.
                 return [address for address, _ in Counter(filter(None, answers)).most_common()]
 
-    async def _check_server(self, connection: ServerConnection) -> None:
+    async def _check_server(self, connection: ServerConnection, address: tuple[str, int]) -> None:
         role, server, replication = await connection.execute(("ROLE",), ("INFO", "server"), ("INFO", "replication"))
         if role[0] != b"master":
             raise _NoMaster
         connection.update_replicas(parse_info(replication))
         connection.run_id = parse_info(server)["run_id"]
-        if connection.run_id != self.run_id:
+        has_changed = connection.run_id != self.run_id
+        if has_changed:
             self._begin_generation(connection.run_id)
+        # Before the next `await`, during which a connection to another server may begin another generation.
+        connection.generation, self._master = self.generation, address
+        if has_changed:
             await _check_eviction_policy(connection)
-        connection.generation = self.generation
 
     def _begin_generation(self, run_id: str) -> None:
         if self.run_id:

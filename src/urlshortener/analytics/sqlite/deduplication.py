@@ -114,7 +114,7 @@ class CountedRequests:
     Only the writing thread may use this object. After each commit, the caller must pass the new requests to `add`.
 
     A set would need about 100 bytes for each id. Instead, ids are appended to a few thousand byte arrays, so the oldest
-    id is always at the start of its array. Ids are hashes, so a match across two neighbours is extremely unlikely.
+    id is always at the start of its array. Ids are hashes, so false matches that span two ids are negligible.
     """
 
     def __init__(self, retry_detection: RetryDetection, connection: sqlite3.Connection, now_us: int) -> None:
