@@ -5,6 +5,7 @@ Both use the libraries in .venv. Each creates its own database schema.
 
 import argparse
 import contextlib
+import statistics
 import subprocess
 import tempfile
 from collections.abc import Callable, Mapping
@@ -17,17 +18,23 @@ from bench.harness.run import USUAL, Run, Shared
 from bench.harness.services import Service
 
 _ROOT = Path(__file__).parent.parent
+_PROCESS_PAIRS = 6
+_TURNS = 8  # of each process
 
 Version = Mapping[str, str]  # environment variables that select the code of a version
 
 
-def _redirects(run: Run, version: Version, *, is_published: bool = False) -> float:
-    fresh = run.settings(broker=is_published, counts=False, more=version)
-    service = shortener.started(run, fresh, traffic.CODES)
+def _shortener(run: Run, version: Version, *, broker: bool) -> Service:
+    service = shortener.started(run, run.settings(broker=broker, counts=False, more=version), traffic.CODES)
     run.warm_up(service.urls[0], run.requests())
+    return service
+
+
+def _publishing(run: Run, version: Version) -> float:
+    service = _shortener(run, version, broker=True)
     load = run.load(service.urls[0], run.requests())
     run.check(f"{load.errors} errors", holds=not load.errors)
-    return load.completed / (load.seconds + (publishing.seconds_until_confirmed(service) if is_published else 0))
+    return load.completed / (load.seconds + publishing.seconds_until_confirmed(service))
 
 
 def _bulk(run: Run, version: Version) -> float:
@@ -38,8 +45,7 @@ def _bulk(run: Run, version: Version) -> float:
 
 
 _RATES: dict[str, Callable[[Run, Version], float]] = {
-    "redirects": _redirects,
-    "publishing": lambda run, version: _redirects(run, version, is_published=True),
+    "publishing": _publishing,
     "counting": lambda run, version: counting.count(run, 1, version).per_second,
     "bulk": _bulk,
 }
@@ -48,7 +54,7 @@ _RATES: dict[str, Callable[[Run, Version], float]] = {
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.compare", description=__doc__)
     parser.add_argument("commit")
-    parser.add_argument("rates", nargs="+", choices=_RATES)
+    parser.add_argument("rates", nargs="+", choices=["redirects", *_RATES])
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, contextlib.closing(Shared(USUAL)) as shared:
         archive = subprocess.check_output(["git", "archive", arguments.commit, "src"], cwd=_ROOT, timeout=60)
@@ -59,12 +65,30 @@ def main() -> None:
 
 def _compare(run: Run, name: str, commit: str, earlier: Path) -> None:
     """Start new processes for each measurement, because even identical processes differ in speed."""
+    if name == "redirects":
+        _compare_redirects(run, commit, earlier)
+        return
     rates: dict[Path, list[float]] = {_ROOT: [], earlier: []}
     for root in run.alternate(_ROOT, earlier):
         with contextlib.closing(run):
             rates[root].append(_RATES[name](run, {"PYTHONPATH": str(root / "src")}))
         run.log(f"{commit if root == earlier else 'this version'}: {rates[root][-1]:,.0f}/s", is_permanent=True)
     run.figure("median", "1/s", rates[_ROOT], baseline=rates[earlier], baseline_name=commit)
+
+
+def _compare_redirects(run: Run, commit: str, earlier: Path) -> None:
+    """Switch between two running processes every second, because the speed of a shared machine changes quickly."""
+    ratios = []
+    for _ in range(_PROCESS_PAIRS):
+        with contextlib.closing(run):
+            new, old = (_shortener(run, {"PYTHONPATH": str(root / "src")}, broker=False) for root in (_ROOT, earlier))
+            for turn in range(_TURNS):
+                order = (new, old) if turn % 2 else (old, new)
+                loads = {service: run.load(service.urls[0], run.requests(), seconds=1) for service in order}
+                run.check("no errors", holds=not any(load.errors for load in loads.values()))
+                ratios.append(loads[new].per_second / loads[old].per_second)
+    low, median, high = statistics.quantiles(ratios)
+    run.log(f"median: {median:.3f} × {commit}; quartiles: {low:.2f} and {high:.2f}", is_permanent=True)
 
 
 if __name__ == "__main__":
