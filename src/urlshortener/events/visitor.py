@@ -39,7 +39,7 @@ class Visitors:
         hashes = []
         for visit in visits:
             visitor = keyed.copy()
-            visitor.update(b"%b\0%b\0%b" % visit)
+            visitor.update(b"\0".join(visit))
             hashes.append(visitor.hexdigest().encode())
         return hashes
 

@@ -45,19 +45,9 @@ _MAX_BATCH = 128
 _MAX_ADDRESSES = 16_384
 _MAX_HEADER_VALUES = 4_096
 
-
-class ClientAddress(NamedTuple):
-    """The client's IP address: `full` is for the hash of the visitor, `json` for events (normally truncated)."""
-
-    full: bytes = b""
-    json: bytes = b"null"
-
-
-class HeaderValue(NamedTuple):
-    """The value of a header: as JSON for the event, and as UTF-8 for the hash of the visitor."""
-
-    json: bytes
-    text: bytes
+# The client's IP address: in full for the hash of the visitor, and as JSON for events (normally truncated).
+# A NamedTuple would be slower to unpack.
+ClientAddress: TypeAlias = tuple[bytes, bytes]
 
 
 class _Batch(NamedTuple):
@@ -128,7 +118,7 @@ class FastRedirects:
     def client_address(self, peer: str | None, forwarded_for: bytes = b"") -> ClientAddress:
         """Return the address of the client, which may be connected through the proxy `peer`."""
         address = self._proxies.address(peer, forwarded_for.decode("latin-1"))
-        return ClientAddress((address or "").encode(), msgspec.json.encode(self._visitors.mask_address(address)))
+        return (address or "").encode(), msgspec.json.encode(self._visitors.mask_address(address))
 
     def _forwarded_address(self, connection: "FastProtocol", forwarded_for: bytes) -> ClientAddress:
         """Return the client's address from the X-Forwarded-For header of a trusted proxy, and cache it."""
@@ -243,9 +233,10 @@ class FastRedirects:
 
 
 @lru_cache(_MAX_HEADER_VALUES)
-def _header_value(header: bytes) -> HeaderValue:
+def _header_value(header: bytes) -> tuple[bytes, bytes]:
+    """Return the value as JSON for the event, and as UTF-8 for the hash of the visitor."""
     text = header.decode("latin-1")
-    return HeaderValue(msgspec.json.encode(text or None), text.encode())
+    return msgspec.json.encode(text or None), text.encode()
 
 
 class FastProtocol(LimitedProtocol):
@@ -259,7 +250,7 @@ class FastProtocol(LimitedProtocol):
         self._is_shutting_down = False
         self.pending = 0  # number of responses that wait for the spool; at least 1 while input is in a batch
         self.peer: str | None = None
-        self.address = ClientAddress()
+        self.address: ClientAddress = b"", b"null"
         self.read = redirects.reader(None)
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
