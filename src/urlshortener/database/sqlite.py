@@ -63,6 +63,7 @@ _MAX_ROW = 2**63 - 1
 _MAX_DISORDER = 1_000
 
 READERS = 4
+_SMALL_CACHE = "PRAGMA cache_size=-512"  # in KiB, for each reader; the operating system caches the file too
 ACQUIRE_SECONDS = 2.0
 BUSY_SECONDS = 2.0
 MIGRATE_BUSY_SECONDS = 30.0
@@ -121,7 +122,7 @@ class SqliteDatabase:
         self._lock = None if is_shared else lock_file(path)
         self._writer = _engine(path, 1, BUSY_SECONDS)
         _lock_at_begin(self._writer)
-        self._readers = _engine(path, READERS, BUSY_SECONDS, "PRAGMA query_only=ON")
+        self._readers = _engine(path, READERS, BUSY_SECONDS, "PRAGMA query_only=ON", _SMALL_CACHE)
         self._slow_reader = _engine(path, 1, BUSY_SECONDS, "PRAGMA query_only=ON")
         _limit_time(self._slow_reader)
         self._tasks = ShieldedTasks()

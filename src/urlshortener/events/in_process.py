@@ -12,7 +12,7 @@ from urlshortener.events.spool.spool import Spool, SpoolBatch
 from urlshortener.events.tracing import trace_spool_batch
 from urlshortener.telemetry import DEAD_LETTERS, LOG
 
-_MAX_UNACKNOWLEDGED_EVENTS = 32_768
+_MAX_UNACKNOWLEDGED_EVENTS = 8_192  # limits memory use while the disk is slow; other events wait in the spool
 _MAX_BATCH_EVENTS = 256
 _RETRY_SECONDS = 30.0
 _HOST = os.uname().nodename

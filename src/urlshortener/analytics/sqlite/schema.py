@@ -12,7 +12,7 @@ _WRITER_PRAGMAS = (
     "journal_mode = WAL",  # stored in the file, so it applies to the readers as well
     "synchronous = FULL",  # a commit is on disk when it returns
     "wal_autocheckpoint = 8192",  # copy the log to the file every 32 MiB: a page that changes often is copied once
-    "cache_size = -8192",  # 8 MiB, because a batch with many codes changes many pages
+    "cache_size = -4096",  # 4 MiB, because a batch with many codes changes many pages
     "temp_store = MEMORY",
 )
 
@@ -86,7 +86,7 @@ def open_file(path: Path, reader_count: int) -> tuple[sqlite3.Connection, list[s
         _set_pragmas(writer, *_WRITER_PRAGMAS)
         readers = [_connect(path) for _ in range(reader_count)]
         for reader in readers:
-            _set_pragmas(reader, "query_only = ON")
+            _set_pragmas(reader, "query_only = ON", "cache_size = -256")  # in KiB; every write invalidates this cache
     except sqlite3.Error as error:
         raise ConfigError(f"STATS_URL: {path} cannot be opened as a SQLite file: {error}.") from error
     return writer, readers
