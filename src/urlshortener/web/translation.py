@@ -119,11 +119,11 @@ def country_name(code: str) -> str:
     return str(_locale(_LANGUAGE.get()).territories.get(code, code))
 
 
-class _WithoutIndentation(Extension):
-    """Removes the indentation of templates when they are loaded, so that pages are smaller."""
+class _ShortIndentation(Extension):
+    """Reduces the indentation of templates to one space, so that pages are smaller."""
 
     def preprocess(self, source: str, name: str | None, filename: str | None = None) -> str:
-        return re.sub("\n +", "\n", source)
+        return re.sub("\n +", "\n ", source)  # the space may separate words, because line breaks after tags are removed
 
 
 def load_templates(package: str) -> Environment:
@@ -134,7 +134,7 @@ def load_templates(package: str) -> Environment:
     templates = Environment(
         loader=PackageLoader(package),
         auto_reload=False,
-        extensions=["jinja2.ext.i18n", _WithoutIndentation],
+        extensions=["jinja2.ext.i18n", _ShortIndentation],
         finalize=translate,
         autoescape=True,
         undefined=StrictUndefined,

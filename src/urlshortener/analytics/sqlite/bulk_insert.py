@@ -10,8 +10,9 @@ from functools import cache
 from itertools import chain
 from typing import Any
 
-# Shorter chunks are padded, so that a statement is prepared only once. LIMIT drops the padding.
+# Shorter chunks are padded, so that prepared statements can be reused. LIMIT drops the padding.
 _CHUNK_ROWS = 500
+_SMALL_CHUNK_ROWS = 10
 
 
 def insert_rows(connection: sqlite3.Connection, statement: str, rows: Sequence[Sequence[object]]) -> list[Any]:
@@ -20,14 +21,17 @@ def insert_rows(connection: sqlite3.Connection, statement: str, rows: Sequence[S
     Return the rows of its RETURNING clause.
     """
     returned: list[Any] = []
-    for start in range(0, len(rows), _CHUNK_ROWS):
-        columns, values = len(rows[0]), list(chain.from_iterable(rows[start : start + _CHUNK_ROWS]))
-        padding = [0] * (_CHUNK_ROWS * columns - len(values))
-        returned += connection.execute(_with_placeholders(statement, columns), [*values, *padding, len(rows) - start])
+    size = _SMALL_CHUNK_ROWS if len(rows) <= _SMALL_CHUNK_ROWS else _CHUNK_ROWS
+    for start in range(0, len(rows), size):
+        columns, values = len(rows[0]), list(chain.from_iterable(rows[start : start + size]))
+        padding = [0] * (size * columns - len(values))
+        returned += connection.execute(
+            _with_placeholders(statement, size, columns), [*values, *padding, len(rows) - start]
+        )
     return returned
 
 
 @cache
-def _with_placeholders(statement: str, columns: int) -> str:
-    rows = ",".join([f"({','.join('?' * columns)})"] * _CHUNK_ROWS)
+def _with_placeholders(statement: str, size: int, columns: int) -> str:
+    rows = ",".join([f"({','.join('?' * columns)})"] * size)
     return statement.format(rows=f"SELECT * FROM (VALUES {rows}) LIMIT ?")  # noqa: S608
