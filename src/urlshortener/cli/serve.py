@@ -13,6 +13,7 @@ from urlshortener.bootstrap import backends, local_secrets, processes
 from urlshortener.bootstrap.listeners import main_urls
 from urlshortener.cli.doctor import examine_running
 from urlshortener.cli.ui import reachable, sign_in_link
+from urlshortener.server.allocator import use_one_heap
 from urlshortener.server.listener import Listener
 from urlshortener.server.worker_reports import InheritedSockets
 from urlshortener.settings import Settings
@@ -22,6 +23,7 @@ async def run(settings: Settings, arguments: argparse.Namespace) -> int:
     """Run the services until a signal arrives. Return the exit code."""
     command: str = arguments.command
     if command == "run":
+        use_one_heap()
         greet = partial(_greet, settings, not backends.links_exist(settings))
         examine = partial(examine_running, settings, command)
         return await processes.run(command, settings, on_listening=greet, examine=examine)

@@ -92,7 +92,7 @@ def to_json(values: object) -> str:
 
 # Each row has the request ids of a whole batch. An indexed row for each id would cost a page write per id.
 REQUESTS_TABLE = "CREATE TABLE requests (counted_us INTEGER NOT NULL, ids BLOB NOT NULL)"
-_BUCKETS = 8192
+_BUCKETS = 1024  # more would be faster to search, but fragment the heap while they grow
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +113,7 @@ class CountedRequests:
 
     Only the writing thread may use this object. After each commit, the caller must pass the new requests to `add`.
 
-    A set would need about 100 bytes for each id. Instead, ids are appended to a few thousand byte arrays, so the oldest
+    A set would need about 100 bytes for each id. Instead, ids are appended to a thousand byte arrays, so the oldest
     id is always at the start of its array. Ids are hashes, so false matches that span two ids are negligible.
     """
 
