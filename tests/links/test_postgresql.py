@@ -19,6 +19,7 @@ from tests.links.cut_replies import CutReplies
 from tests.links.stores import NOW, codes_in_order, draft, keyed, later, listening, opened, postgresql_store, servers
 from tests.local_servers.cut_proxy import CutProxy
 from tests.local_servers.postgresql import Postgresql, PostgresqlPair
+from tests.local_servers.waiting import wait_until
 from urlshortener.database import postgresql_listen
 from urlshortener.database.postgresql import PostgresqlDatabase
 from urlshortener.database.postgresql import migrate as migrate_links
@@ -221,22 +222,22 @@ async def test_a_write_is_retried_until_the_primary_is_writable(
 ) -> None:
     async with opened(postgresql_store(await migrated(own_postgresql.fresh_database(), own_postgresql))) as store:
         await store.add_many([draft("cat")])
-        await asyncio.to_thread(own_postgresql.run_sql, *set_writes("off"))
+        await asyncio.to_thread(set_read_only, own_postgresql, "on")
         with pytest.raises(StoreUnavailable):
             await store.add_many([draft("dog")])
         assert set(await store.find_many(["cat", "dog"])) == {"cat"}
         writing = asyncio.create_task(store.add_many([draft("dog")]))
         await asyncio.sleep(0.5)  # enough for several attempts
         assert not writing.done()
-        await asyncio.to_thread(own_postgresql.run_sql, *set_writes("on"))
+        await asyncio.to_thread(set_read_only, own_postgresql, "off")
         (made,) = await writing
         assert isinstance(made, Link)
 
 
-def set_writes(word: str) -> tuple[str, str]:
-    """Return statements that turn writes on or off, as in a manual switchover."""
-    read_only = {"off": "on", "on": "off"}[word]
-    return f"ALTER SYSTEM SET default_transaction_read_only = {read_only}", "SELECT pg_reload_conf()"
+def set_read_only(server: Postgresql, value: str) -> None:
+    """Turn read-only mode on or off, as in a manual switchover. PostgreSQL reloads its settings in the background."""
+    server.run_sql(f"ALTER SYSTEM SET default_transaction_read_only = {value}", "SELECT pg_reload_conf()")
+    wait_until(lambda: server.run_sql("SHOW default_transaction_read_only") == value, "the setting is reloaded", 20)
 
 
 async def test_an_interrupted_read_is_repeated_on_a_new_connection(
