@@ -43,6 +43,20 @@ def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
         expect(rows).to_have_count(1)
 
 
+def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: System) -> None:
+    search_after_swap = """document.addEventListener("htmx:afterSwap", () => queueMicrotask(() => {
+        const search = document.getElementById("search");
+        search.value = "no link has this text";
+        search.dispatchEvent(new Event("input"));
+    }), { once: true })"""
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 1)
+        page.evaluate(search_after_swap)
+        page.get_by_role("link", name="Links", exact=True).click()
+        expect(page.get_by_label("Search")).to_have_value("no link has this text")
+        expect(rows).to_have_count(0)
+
+
 def test_the_keyboard_shortcuts_are_listed_and_can_be_switched_off(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         open_list(page, system, 1)
