@@ -57,16 +57,7 @@ MAX_RANDOM_CODES = 8  # how many random codes to try for a link, before an error
 
 _COLUMNS = columns_of(Link, links)
 _DRAFT_COLUMNS = [field.name for field in dataclasses.fields(Draft) if field.name in links.c]
-_PURGED_VALUES = {
-    "created_by": None,
-    "target": PURGED_TARGET,
-    "title": None,
-    "note": None,
-    "tags": (),
-    "starts_at": None,
-    "expires_at": None,
-    "expired_url": None,
-}
+_PURGED_VALUES = {column.key: None for column in links.c if column.nullable} | {"target": PURGED_TARGET, "tags": ()}
 
 
 class SqlLinkRepository:
