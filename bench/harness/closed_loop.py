@@ -47,12 +47,12 @@ def run(url: str, requests: Path, *, connections: int, seconds: float, on: Seque
         *("--timeout", "10s", "-s", str(_SCRIPT), f"{where.scheme}://{where.netloc}/", "--", str(requests)),
     ]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=seconds + 60)
-    told = json.loads(done.stdout.rpartition("JSON ")[2])
+    report = json.loads(done.stdout.rpartition("JSON ")[2])
     return Load(
-        seconds=told["duration_us"] / 1e6,
-        completed=told["requests"],
-        sent=told["sent"],
-        errors=told["errors"],
-        p50_ms=told["p50_us"] / 1000,
-        p99_ms=told["p99_us"] / 1000,
+        seconds=report["duration_us"] / 1e6,
+        completed=report["requests"],
+        sent=report["sent"],
+        errors=report["errors"],
+        p50_ms=report["p50_us"] / 1000,
+        p99_ms=report["p99_us"] / 1000,
     )

@@ -36,8 +36,8 @@ def counted_by_now(*services: Service) -> int:
     If a response from Redis is lost, the service tries to count the events again, and reports them as duplicates. So
     these are included.
     """
-    told = [service.metrics() for service in services]
-    return int(sum(m.get("events_counted_total", 0) + m.get("events_duplicate_total", 0) for m in told))
+    metrics = [service.metrics() for service in services]
+    return int(sum(m.get("events_counted_total", 0) + m.get("events_duplicate_total", 0) for m in metrics))
 
 
 def seconds_until_counted(*services: Service, expected: int, within_seconds: float) -> float:

@@ -103,7 +103,7 @@ def _section(answer: Answer) -> str:
     if answer.failure:
         return "\n".join([*lines, "The measurement failed, so there are no figures.", ""])
     lines += ["| | median | range | ratio | goal | |", "|---|---|---|---|---|---|", rows, ""]
-    lines += [*_what_limits(answer), *_what_it_tells(answer)]
+    lines += [*_what_limits(answer), *_interpretation(answer)]
     lines += [f"![{curve.title}](performance/{_file(curve.title)})" for curve in answer.curves]
     lines += ["", "Processes: " + "; ".join(answer.processes) + ".", ""]
     return "\n".join(lines)
@@ -119,10 +119,10 @@ def _what_limits(answer: Answer) -> list[str]:
     return [f"**Bottleneck.** {why}", ""] if is_limited and why else []
 
 
-def _what_it_tells(answer: Answer) -> list[str]:
+def _interpretation(answer: Answer) -> list[str]:
     """The INTERPRETATION of the benchmark, if it has one."""
-    told = getattr(importlib.import_module(f"bench.{answer.benchmark}"), "INTERPRETATION", "")
-    return [f"**How to read this.** {told}", ""] if told else []
+    interpretation = getattr(importlib.import_module(f"bench.{answer.benchmark}"), "INTERPRETATION", "")
+    return [f"**How to read this.** {interpretation}", ""] if interpretation else []
 
 
 def _row(figure: Figure, scale: float) -> str:

@@ -140,9 +140,9 @@ async def _drain_queue(broker: Broker, expected: int, within_seconds: float) -> 
     give_up_at = time.monotonic() + within_seconds
     async with source.deliveries() as deliveries:
         while True:
-            patience = 0.5 if len(seen) >= expected else max(0.1, give_up_at - time.monotonic())
+            timeout = 0.5 if len(seen) >= expected else max(0.1, give_up_at - time.monotonic())
             try:
-                async with asyncio.timeout(patience):
+                async with asyncio.timeout(timeout):
                     delivery = await anext(deliveries)
             except TimeoutError:
                 break

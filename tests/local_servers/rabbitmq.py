@@ -170,9 +170,9 @@ raft.wal_max_size_bytes = 67108864
         """Return the heartbeat interval in seconds of each connection, by connection name."""
         text = self.evaluate(
             "binary_to_list(rabbit_json:encode(maps:from_list([{Name, Seconds} || "
-            "[{vhost, V}, {timeout, Seconds}, {client_properties, Told}] <- "
+            "[{vhost, V}, {timeout, Seconds}, {client_properties, Properties}] <- "
             "rabbit_networking:connection_info_all([vhost, timeout, client_properties]), "
-            f'V =:= {_binary(vhost)}, {{<<"connection_name">>, _, Name}} <- Told])))'
+            f'V =:= {_binary(vhost)}, {{<<"connection_name">>, _, Name}} <- Properties])))'
         )
         named: dict[str, int] = json.loads(text.strip(chr(34)))
         return named

@@ -48,15 +48,15 @@ def test_several_x_forwarded_for_headers_are_one_list() -> None:
 
 
 def test_forwarded_headers_are_ignored_without_trusted_proxies() -> None:
-    told = scope("10.0.0.1", x_forwarded_for="198.51.100.1", x_forwarded_host="evil.example", host="s.example")
-    assert TrustedProxies([]).client(told) == "10.0.0.1"
-    assert TrustedProxies([]).origin(told) == "http://s.example"
+    forwarded = scope("10.0.0.1", x_forwarded_for="198.51.100.1", x_forwarded_host="evil.example", host="s.example")
+    assert TrustedProxies([]).client(forwarded) == "10.0.0.1"
+    assert TrustedProxies([]).origin(forwarded) == "http://s.example"
 
 
 def test_a_trusted_proxy_sets_scheme_and_host() -> None:
-    told = {"x_forwarded_proto": "https", "x_forwarded_host": "go.example:8443", "host": "inner:8080"}
-    assert PROXIES.origin(scope("10.0.0.1", **told)) == "https://go.example:8443"
-    assert PROXIES.origin(scope("203.0.113.7", **told)) == "http://inner:8080"
+    forwarded = {"x_forwarded_proto": "https", "x_forwarded_host": "go.example:8443", "host": "inner:8080"}
+    assert PROXIES.origin(scope("10.0.0.1", **forwarded)) == "https://go.example:8443"
+    assert PROXIES.origin(scope("203.0.113.7", **forwarded)) == "http://inner:8080"
 
 
 @pytest.mark.parametrize(

@@ -179,14 +179,14 @@ async def test_head_is_answered_and_not_counted(client: Client, app: App, spool:
     assert spool.appended == []
 
 
-@pytest.mark.parametrize("begun", [b"G", CAT[:-1], CAT + b"GET /c"])
+@pytest.mark.parametrize("partial_request", [b"G", CAT[:-1], CAT + b"GET /c"])
 async def test_incomplete_request_headers_time_out(
-    client: Client, monkeypatch: pytest.MonkeyPatch, begun: bytes
+    client: Client, monkeypatch: pytest.MonkeyPatch, partial_request: bytes
 ) -> None:
     monkeypatch.setattr(limited_protocol, "_HEAD_SECONDS", 0.1)
     monkeypatch.setattr(limited_protocol, "_CHECK_SECONDS", 0.05)
-    await client.send(begun)
-    if begun.startswith(CAT):
+    await client.send(partial_request)
+    if partial_request.startswith(CAT):
         assert (await client.response())[0] == 200
     assert await client.problem() == (408, "REQUEST_TIMEOUT")
 

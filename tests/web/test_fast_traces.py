@@ -28,29 +28,29 @@ def by_proxy(tmp_path: Path) -> ServerPair:
 
 def test_a_redirect_traced_by_a_trusted_proxy_uses_the_fast_path(by_proxy: ServerPair) -> None:
     assert count_fast(lambda: by_proxy.compare(PROXY, traced("01"))) == 1
-    told = by_proxy.compare(PROXY, traced("01", b"tracestate: edge=1\r\nTraceState: other=2\r\n"))
-    redirect, spool = told.spans
+    outcome = by_proxy.compare(PROXY, traced("01", b"tracestate: edge=1\r\nTraceState: other=2\r\n"))
+    redirect, spool = outcome.spans
     assert redirect.startswith(f"{_TRACE} request 0 edge=1,other=2; {_SPAN} 0x300; GET /{{code}} ")
     assert spool.startswith(f"{_TRACE} request 0, spool access event ")
-    assert f'"traceparent":"00-{_TRACE}-request 0-01"'.encode() in told.events
+    assert f'"traceparent":"00-{_TRACE}-request 0-01"'.encode() in outcome.events
 
 
 def test_pipelined_requests_have_separate_traces(by_proxy: ServerPair) -> None:
-    told = by_proxy.compare(
+    outcome = by_proxy.compare(
         PROXY, traced("01", b"tracestate: a=1\r\n") + traced("00") + traced("03") + request_for("cat")
     )
-    assert told.responses.count(b" 307 ") == 4
-    assert told.events.count(b'"traceparent"') == 2
-    assert len(told.spans) == 4
-    assert sum(" a=1; " in span for span in told.spans) == 2
+    assert outcome.responses.count(b" 307 ") == 4
+    assert outcome.events.count(b'"traceparent"') == 2
+    assert len(outcome.spans) == 4
+    assert sum(" a=1; " in span for span in outcome.spans) == 2
 
 
 def test_a_sampled_redirect_uses_the_fast_path_and_ignores_untrusted_trace_context(tmp_path: Path) -> None:
     everybody = ServerPair(tmp_path, ratio=1)
     assert count_fast(lambda: everybody.compare(STRANGER, traced("01"))) == 1
-    told = everybody.compare(STRANGER, traced("01"))
-    assert len(told.spans) == 2
-    assert _TRACE not in str(told)
+    outcome = everybody.compare(STRANGER, traced("01"))
+    assert len(outcome.spans) == 2
+    assert _TRACE not in str(outcome)
     assert everybody.compare(PROXY, traced("00")).spans == []
 
 
@@ -59,9 +59,9 @@ def test_a_failed_redirect_is_recorded_even_if_it_was_not_sampled(tmp_path: Path
     refused, _ = strict.compare(PROXY, traced("01")).spans
     assert "('error.type', '503')" in refused and "STATUS_CODE_ERROR" in refused
     for flags in ("00", "01"):
-        told = strict.compare(PROXY, traced(flags), request_for("cat"))
-        assert told.responses.count(b" 503 ") == 2
-        assert sum("('urlshortener.kept_because', 'failed')" in span for span in told.spans) == 1 + (flags == "00")
+        outcome = strict.compare(PROXY, traced(flags), request_for("cat"))
+        assert outcome.responses.count(b" 503 ") == 2
+        assert sum("('urlshortener.kept_because', 'failed')" in span for span in outcome.spans) == 1 + (flags == "00")
 
 
 def test_a_slow_redirect_is_recorded_even_if_it_was_not_sampled(

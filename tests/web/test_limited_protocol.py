@@ -241,10 +241,12 @@ async def test_http_1_0_connections_are_closed_after_the_response(client: Client
 # timeouts
 
 
-@pytest.mark.parametrize("begun", [b"G", b"\r\n", b"GET /a HTTP/1.1\r\nHost: ", b"GET /a\r\n"])
-async def test_incomplete_headers_time_out(client: Client, monkeypatch: pytest.MonkeyPatch, begun: bytes) -> None:
+@pytest.mark.parametrize("partial_request", [b"G", b"\r\n", b"GET /a HTTP/1.1\r\nHost: ", b"GET /a\r\n"])
+async def test_incomplete_headers_time_out(
+    client: Client, monkeypatch: pytest.MonkeyPatch, partial_request: bytes
+) -> None:
     monkeypatch.setattr(limited_protocol, "_HEAD_SECONDS", 0.1)
-    await client.send(begun)
+    await client.send(partial_request)
     assert await client.problem() == (408, "REQUEST_TIMEOUT")
 
 
@@ -267,13 +269,15 @@ async def test_incomplete_headers_of_a_pipelined_request_time_out(
     assert await client.problem() == (408, "REQUEST_TIMEOUT")
 
 
-@pytest.mark.parametrize("begun", [b"Content-Length: 100\r\n\r\n{", b"Transfer-Encoding: chunked\r\n\r\n5\r\nab"])
+@pytest.mark.parametrize(
+    "partial_request", [b"Content-Length: 100\r\n\r\n{", b"Transfer-Encoding: chunked\r\n\r\n5\r\nab"]
+)
 async def test_an_incomplete_body_times_out(
-    client: Client, app: App, monkeypatch: pytest.MonkeyPatch, begun: bytes
+    client: Client, app: App, monkeypatch: pytest.MonkeyPatch, partial_request: bytes
 ) -> None:
     monkeypatch.setattr(limited_protocol, "_HEAD_SECONDS", 0.05)
     monkeypatch.setattr(limited_protocol, "_BODY_SECONDS", 0.05)
-    await client.send(b"POST /a HTTP/1.1\r\n" + _HOST + begun)
+    await client.send(b"POST /a HTTP/1.1\r\n" + _HOST + partial_request)
     assert await client.problem() == (408, "REQUEST_TIMEOUT")
     await until(lambda: app.disconnects == 1)
 
@@ -585,19 +589,23 @@ async def test_a_half_closed_connection_still_receives_its_responses(
     await client.wait_closed()
 
 
-@pytest.mark.parametrize("begun", [b"", b"GET /a HT", b"POST /a HTTP/1.1\r\n" + _HOST + b"Content-Length: 9\r\n\r\n{"])
-async def test_a_half_closed_connection_without_a_complete_request_is_closed(client: Client, begun: bytes) -> None:
-    await client.send(begun)
+@pytest.mark.parametrize(
+    "partial_request", [b"", b"GET /a HT", b"POST /a HTTP/1.1\r\n" + _HOST + b"Content-Length: 9\r\n\r\n{"]
+)
+async def test_a_half_closed_connection_without_a_complete_request_is_closed(
+    client: Client, partial_request: bytes
+) -> None:
+    await client.send(partial_request)
     client.writer.write_eof()
     await client.wait_closed()
 
 
-@pytest.mark.parametrize("begun", [b"", b"GET /a HT", b"GET /a HTTP/1.1\r\n" + _HOST + b"\r\n"])
+@pytest.mark.parametrize("partial_request", [b"", b"GET /a HT", b"GET /a HTTP/1.1\r\n" + _HOST + b"\r\n"])
 async def test_a_connection_reset_is_not_logged(
-    listener: Listener, app: App, begun: bytes, caplog: pytest.LogCaptureFixture
+    listener: Listener, app: App, partial_request: bytes, caplog: pytest.LogCaptureFixture
 ) -> None:
     raw = await asyncio.to_thread(socket.create_connection, listener.socket.getsockname())
-    raw.sendall(begun)
+    raw.sendall(partial_request)
     raw.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     raw.close()
     async with connected(listener) as client:
