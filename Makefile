@@ -2,7 +2,7 @@ BIN := .venv/bin
 SCRIPTS := scripts/setup scripts/go-at-least scripts/collector scripts/oauth2-proxy scripts/try-image scripts/create-env .ci/run k8s/helm/install-operators.sh k8s/seal.sh tests/installation/certificate_authority.sh
 # Suites run in two processes, file by file. Selected tests run in one process, so that -s shows their output.
 IN_PARALLEL := --numprocesses 2 --dist loadfile --no-loadscope-reorder
-# Tests create thousands of databases. They are kept in memory if there is enough, because disks are slow to sync them.
+# Tests create thousands of databases. Syncing them to disk is slow, so /dev/shm is used if it has room.
 IN_MEMORY = $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | awk '$$1 > 4e9 && !/noexec/ { print "TMPDIR=/dev/shm"; exit }')
 LOCK := $(BIN)/uv pip compile --quiet --generate-hashes --no-header --python-version 3.11 --no-emit-index-url
 

@@ -28,7 +28,7 @@ services:
       TRUSTED_PROXIES: 172.16.0.0/12,192.168.0.0/16 # Docker's networks
       # The port is the same inside and outside, because commands such as `import` and `doctor` open PUBLIC_URL.
       SHORTENER_PORT: "${HTTP_PORT:-8080}"
-      # These ports are not published. Their defaults are likely choices for HTTP_PORT.
+      # These ports are not published. They are changed because HTTP_PORT may equal one of their defaults.
       ANALYTICS_PORT: "29081"
       SHORTENER_OPS_PORT: "29090"
       ANALYTICS_OPS_PORT: "29091"

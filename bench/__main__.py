@@ -77,7 +77,7 @@ def _answer(name: str, effort: Effort, shared: Shared) -> Answer:
     finally:
         run.close()
         answer.seconds = time.monotonic() - started
-    # The speed of a shared machine varies. With the faster measurement, a slow moment cannot make the goals easier.
+    # The speed of a shared machine varies. Use the faster measurement, so that a slow one cannot lower the goals.
     answer.nginx_scale = max(answer.nginx_scale, shared.measure_nginx())
     return answer
 

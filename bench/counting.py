@@ -74,7 +74,7 @@ def count(run: Run, processes: int, settings: Mapping[str, str] | None = None) -
         before, started = counted_by_now(*services), time.monotonic()
         used, used_by_redis = sum(map(processor_seconds, pids)), processor_seconds(redis_pid)
         seconds_until_counted(*services, expected=events, within_seconds=120)
-        # After a redelivery, the metrics include some events twice, and so reach the number too early.
+        # After a redelivery, the metrics include some events twice, so they reach the expected total too early.
         if any(service.metrics().get("events_duplicate_total") for service in services):
             wait_until(lambda: total(services[0].urls[0]) >= events, "all events are counted", 120)
         seconds, per_event = time.monotonic() - started, 1e6 / max(1, events - before)

@@ -1,1 +1,1 @@
-"""Login sessions for the dashboard, and the sign-in links that start them."""
+"""People, passwords, login sessions and API keys."""

@@ -160,7 +160,7 @@ class ApiKeys:
                 await self.forget_revoked()
 
     async def forget_revoked(self) -> None:
-        """Remove revoked keys from memory. Otherwise, they could read again when the database becomes unavailable."""
+        """Remove revoked keys from memory. Otherwise, they would be accepted again during a database outage."""
         ids = [known.key.id for known in self._known.values() if self._clock() - known.read_at <= _STALE_SECONDS]
         if not ids:
             return

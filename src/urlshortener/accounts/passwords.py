@@ -19,7 +19,7 @@ async def hash_password(password: str) -> str:
 
 
 async def is_correct(password: str, password_hash: str | None) -> bool:
-    """Return whether the password has this hash. Without a hash, take just as long and return False."""
+    """Return whether the password has this hash. If there is no hash, return False after the same time."""
     return await asyncio.get_running_loop().run_in_executor(_THREAD, _verify, password_hash or _NO_PASSWORD, password)
 
 

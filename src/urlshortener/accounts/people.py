@@ -88,7 +88,7 @@ class People:
         return await self._database.read(read)
 
     async def accept(self, token: str, password: str) -> UUID | None:
-        """Use up an invitation to set the password of its person, and end all their sessions and other invitations.
+        """Accept an invitation: set the person's password, and end their sessions and other invitations.
 
         Return the id of the person, or None if the invitation was used before or has expired. Raises InvalidBody if
         the password is too short.
@@ -207,5 +207,5 @@ def _require_admin(principal: Principal) -> None:
 
 
 def normalise_email(email: str) -> str:
-    """Return the spelling in which the address is stored."""
+    """Return the address in the form in which it is stored."""
     return email.strip().lower().replace("\0", "")

@@ -110,7 +110,7 @@ def date_of(day: int) -> date:
 
 @dataclass(frozen=True, slots=True)
 class RetryDetection:
-    """How many request ids are stored, and for how long. If a proxy retries a stored request, it is counted once."""
+    """How many request ids are stored, and for how long. A retry with a stored id is not counted again."""
 
     # A crashed process may restart minutes later, and only then send the event of the first request.
     window: timedelta = timedelta(minutes=10)

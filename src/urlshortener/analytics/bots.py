@@ -66,7 +66,7 @@ _DEVICE = re.compile(rf"\([^()]*?(?:android|; adr |mobile; ){_REST}|android{_RES
 
 
 def _listed_names() -> dict[str, list[str]]:
-    """The names on the public list, by their longest word.
+    """The names on the public list, indexed by their longest word.
 
     The few regular expressions on the list are left out, because the other rules cover them.
     """

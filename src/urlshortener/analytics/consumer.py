@@ -164,7 +164,7 @@ class AccessConsumer:
     def _acknowledge(self, batch: _RecordedBatch) -> None:
         for delivery in batch.deliveries:
             delivery.acknowledge()
-        self._backoff.reset()  # not earlier, so that the delays grow if the store crashes after every batch
+        self._backoff.reset()  # only now, so that the delays grow if the store crashes after every batch
 
     async def _acknowledge_after_grace(self) -> None:
         while True:

@@ -127,7 +127,7 @@ def _remove_rare_values(record: dict[str, int], dimension: str, limit: int, new:
 def update_top_links(record: dict[str, int], clicks: Mapping[str, int]) -> bool:
     """Update the record of TOP_LINKS. Return whether it has changed.
 
-    `clicks` maps the codes of recently followed links to all their clicks on this day.
+    `clicks` maps the code of each recently followed link to its total clicks on this day.
     """
     highest_missing = record.get(LINK, 0)
     new = {LINK + code: count for code, count in clicks.items() if count > highest_missing}

@@ -62,7 +62,7 @@ class DelayedClicks:
     async def report_regularly(self, epoch: str, count: Callable[[], int]) -> None:
         """Report every second, until cancelled. While no clicks are delayed, write nothing.
 
-        The end of a delay is reported at once. Otherwise, clicks would be both counted and waiting for a second.
+        The end of a delay is reported at once. Otherwise, clicks would briefly appear as both counted and waiting.
         """
         is_reported, next_at = False, 0.0
         while True:

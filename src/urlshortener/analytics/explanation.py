@@ -41,7 +41,7 @@ class LinkState(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """The count of a link, and what may affect it. Numbers are None while they cannot be read."""
+    """The count of a link, and what may affect it. A number is None if its database is unavailable."""
 
     code: str
     answered: int | None  # recorded redirects of this link; None while clicks of any link are waiting or missing
@@ -101,7 +101,7 @@ class CountExplainer:
         return counted, await self._waiting()
 
     async def explain(self, code: str) -> Explanation:
-        """Explain the count of a link, as far as the stores answer. Raises NotFound."""
+        """Explain the count of a link, using the stores that are available. Raises NotFound."""
         if not is_link_key(code):
             raise NotFound(Message("No link has this code."))
         counts = await self._read_counts(code)
@@ -144,7 +144,7 @@ class CountExplainer:
         return counts
 
     def _states_after(self, counts: _Counts) -> dict[str, str]:
-        """Return the state of each store. A failed read counts as an outage, which an idle consumer would miss."""
+        """Return the state of each store. A failed read counts as an outage, even if the consumer is idle."""
         stores = dict(self._stores())
         if counts.missing is None:
             stores["stats"] = _UNAVAILABLE

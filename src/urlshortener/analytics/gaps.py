@@ -1,9 +1,9 @@
 """Finds events that a shortener has recorded but the analytics store has not counted.
 
 An epoch is one run of a shortener. Its events are numbered without gaps, and every message contains the highest number
-so far. The store knows which numbers it has counted. If it has known for a minute that a number exists, but has not
-counted it, the event is missing. The time of a missing event is unknown, so its hour is estimated from the events
-numbered before and after it.
+so far. The store knows which numbers it has counted. An event is missing if it is still not counted a minute after its
+number was announced. The time of a missing event is unknown, so its hour is estimated from the events numbered before
+and after it.
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -164,7 +164,7 @@ class EpochProgress:
 async def find_gaps(
     epochs: Mapping[str, EpochProgress], count_in_ranges: CountInRanges, now: int, older_than: timedelta
 ) -> list[Gap]:
-    """Find events that the store has known of for `older_than`, but has not counted."""
+    """Find events that were announced more than `older_than` ago, but are not counted."""
     known_since = now - int(older_than.total_seconds())
     ranges = [
         unchecked

@@ -16,7 +16,7 @@ MAX_LINKS = 1_000
 _MAX_GROUPS = 8  # how many groups have their sums in memory; each may need a few hundred kilobytes
 _DAYS_PER_STEP = 4
 _KEPT_SECONDS = 60.0
-_KEPT_SECONDS_TODAY = 2.0  # so that the parts of a page share a sum
+_KEPT_SECONDS_TODAY = 2.0  # so that all parts of a page can reuse one sum
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +95,7 @@ class LinkGroups:
         """Return the records by day and code."""
         found = await asyncio.gather(*(self._repository.records_of_day(day, codes) for day in days))
         records: dict[int, dict[str, DayRecord]] = {day: dict(of_day) for day, of_day in zip(days, found, strict=True)}
-        if days[0] > today - DAYS_OPEN.days:  # no day is archived so early
+        if days[0] > today - DAYS_OPEN.days:  # recent days are never in the archive
             return records
         # Read the archive last, because days are moved from the repository to it.
         for code, of_code in (await self._archive.find(codes, days[0], days[-1])).items():

@@ -72,8 +72,8 @@ async def save_clicks_regularly(
 
     `counted_codes` contains the codes of these links. A code is removed from the set when its totals are saved.
 
-    A process may be killed before it has saved its totals. So each run also checks the next 10,000 of all links, in the
-    order of their accesses, and starts over after the last link. Several replicas may do this at the same time.
+    A process may be killed before it has saved its totals. So each run also checks another 10,000 links, sorted by
+    their access counts. After the last link, it starts over. Several replicas may do this at the same time.
     """
     offset = 0
     while True:
@@ -120,7 +120,7 @@ async def delete_purged_clicks_regularly(
     """Every minute, delete the clicks of purged links from all stores, until cancelled.
 
     `find_purged` returns the codes of the links that were purged since a time. Their clicks are deleted repeatedly for
-    10 days, because events may arrive late, and another replica may just be copying clicks from one store to the next.
+    10 days, because events may arrive late, and another replica may be copying clicks from one store to the next.
     """
     while True:
         try:

@@ -16,7 +16,7 @@ MISSING_AFTER = timedelta(seconds=60)
 
 @dataclass(frozen=True, slots=True)
 class BatchLimits:
-    """The limits within which a store counts events fastest. Batches reach them only if events are waiting."""
+    """The batch size and frequency at which a store is fastest. Batches are smaller if few events are waiting."""
 
     events: int  # in one batch
     concurrent_batches: int
@@ -177,7 +177,8 @@ class AnalyticsRepository(Protocol):
     async def export(self, codes: Collection[str]) -> Sequence[LinkCounts]:
         """Return the totals and records of these links, in any order. Links without counts are left out.
 
-        The visitors of today are included if the store knows them. Then `load` recognises them in another store.
+        The visitors of today are included if the store knows them. After `load`, the other store then recognises
+        returning visitors.
         """
         ...
 
@@ -197,7 +198,7 @@ class AnalyticsRepository(Protocol):
         ...
 
     async def find_gaps(self, older_than: timedelta = MISSING_AFTER) -> Sequence[Gap]:
-        """Find events that the store has known of for `older_than`, but has not counted.
+        """Find events that were announced more than `older_than` ago, but are not counted.
 
         Such events are delayed or lost. The gaps of an epoch are reported for 13 days after its last event.
         """

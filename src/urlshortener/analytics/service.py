@@ -169,7 +169,7 @@ class AnalyticsService:
         return StatsPage([stats[code] for code in codes if code in stats], total)
 
     async def recent_clicks(self, codes: Collection[str], days: int) -> Mapping[str, Sequence[DayClicks]]:
-        """Return the clicks of several links on each of the last days, by code. Links without clicks are left out.
+        """Return the daily clicks of several links for recent days, by code. Links without clicks are left out.
 
         There are fewer days if earlier ones have been merged into months. Clicks that were counted by versions without
         day records are not included.
@@ -398,7 +398,7 @@ class AnalyticsService:
         if interval == "hour" or not isinstance(code, LinkGroup):
             counts = await self._quarter_hours(code, quarter_hours_between(buckets.start, end), with_bots=False)
             return sum_by_bucket(counts, buckets)
-        # Reading the quarter-hours of many links takes long, so they are only used for a day that is not complete.
+        # Reading the quarter-hours of many links is slow, so they are only used for a day that is not complete.
         last = buckets.starts[-1]
         rest = await self._quarter_hours(code, quarter_hours_between(last, end), with_bots=False)
         days = [day_number(start.astimezone(self.zone).date()) for start in buckets.starts[:-1]]

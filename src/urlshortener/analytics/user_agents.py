@@ -1,6 +1,6 @@
 """Reads browser, system and device from a user agent.
 
-The tables list only what has a noticeable share of the traffic; everything else is OTHER. Versions are ignored, because
+The tables list only common values; everything else is OTHER. Versions are ignored, because
 browsers no longer report them accurately.
 """
 

@@ -1,6 +1,7 @@
 """Backs up and restores the data of `urlshortener run`: the files in DATA_DIR.
 
-A backup contains all events up to the time it was taken. Those that were still in the spool are counted in the copy.
+A backup contains all events up to the time it was taken. Events that were still in the spool are added to the backup's
+counts.
 """
 
 import contextlib
@@ -56,7 +57,7 @@ def _check_new(path: Path) -> None:
 
 
 def _copy(settings: Settings, folder: Path) -> None:
-    """Copy the data as it is at one moment.
+    """Copy a consistent snapshot of the data.
 
     The order (spool, counts, links) matters, because data moves in this direction. An event that leaves the spool
     during the backup is in the copy of the counts. A day that moves to the links database is in at least one copy. And

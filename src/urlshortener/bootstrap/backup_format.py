@@ -1,6 +1,6 @@
 """The format of backups: a compressed tar archive with the files of DATA_DIR.
 
-The file SHA256SUMS in the archive has the checksums of all others, as `sha256sum --check` reads them.
+The file SHA256SUMS in the archive lists the checksums of all other files, for `sha256sum --check`.
 """
 
 import gzip
@@ -84,7 +84,7 @@ def _digest(path: Path) -> str:
 
 
 def sync_folder(folder: Path) -> None:
-    """Wait until the names of the files in a folder are stored on disk."""
+    """Flush the directory entries of a folder to disk."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(descriptor)

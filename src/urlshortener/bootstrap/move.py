@@ -21,7 +21,7 @@ from urlshortener.telemetry import LOG
 _LINKS_AT_ONCE = 500
 
 Progress = Callable[[str, int], None]
-"""Receives what is being copied, and how much of it so far."""
+"""Receives the name of what is being copied, and the number of items copied so far."""
 
 
 async def move(source: Settings, target: Settings, progress: Progress) -> Mapping[str, int]:

@@ -38,8 +38,8 @@ from urlshortener.server.readiness import Readiness
 from urlshortener.settings import Settings
 from urlshortener.telemetry import LOG
 
-# Small, because analytics-service looks up few links, mainly those without counts: if the link exists, the count is 0,
-# otherwise the response is 404.
+# The cache is small, because analytics-service looks up few links. It mainly checks whether a code without counts has a
+# link (the count is 0) or not (404).
 _ANALYTICS_CACHE_BYTES = 16 * 1024 * 1024
 _FIRST_DELAY_SECONDS = 0.1
 _MAX_DELAY_SECONDS = 1.0

@@ -44,8 +44,8 @@ class ApiClient:
     async def post(self, path: str, content: bytes, media_type: str = "application/json") -> Any:
         """Send a request that can safely be repeated. Return the JSON value of the response.
 
-        If the service has responded before, the request is repeated for up to 10 minutes while the service is
-        unavailable. Raises ConfigError if the API key is wrong, and Unavailable or InvalidRequest for other failures.
+        Once the service has responded to any request, outages are retried for up to 10 minutes. Raises ConfigError if
+        the API key is wrong, and Unavailable or InvalidRequest for other failures.
         """
         headers = {"Content-Type": media_type, "Authorization": self._authorization}
         request = urllib.request.Request(f"{self._url}{path}", content, headers)  # noqa: S310

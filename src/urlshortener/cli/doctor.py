@@ -77,7 +77,7 @@ async def examine_running(settings: Settings, command: str, analytics: Analytics
 async def _in_thread(work: Coroutine[Any, Any, list[Finding]]) -> list[Finding]:
     """Run the checks in another event loop, because redirects must not wait for them.
 
-    For example, reading the certificates of all authorities takes a tenth of a second.
+    For example, loading the root certificates takes a tenth of a second.
     """
     result: Future[list[Finding]] = Future()
 

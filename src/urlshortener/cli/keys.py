@@ -40,7 +40,7 @@ async def _create(keys: ApiKeys, settings: Settings, arguments: argparse.Namespa
     except ValueError as error:
         raise InvalidBody(str(error)) from None
     _, secret = await keys.create(admin_of(arguments.space), arguments.name, Role(arguments.role), end)
-    if arguments.space:  # until the services know the space, they would count its clicks for the first one
+    if arguments.space:  # otherwise, the first clicks might be counted in the wrong space
         await asyncio.sleep(NEW_SPACE_SECONDS)
     print(secret)
     return 0

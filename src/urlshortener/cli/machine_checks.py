@@ -47,7 +47,7 @@ def _check_folder(folder: Path, min_free_bytes: int) -> Finding:
 
 
 async def check_clock(_: Settings) -> list[Finding]:
-    """Check whether the kernel considers its clock synchronised, which an NTP client tells it."""
+    """Check whether an NTP client has told the kernel that the clock is synchronised."""
     match _clock_state():
         case None | -1:
             return [note(Message("clock"), Message("this system does not tell whether it is synchronised"))]
@@ -62,7 +62,7 @@ async def check_clock(_: Settings) -> list[Finding]:
 
 
 def _clock_state() -> int | None:
-    """Return the result of adjtimex, which only reads here, or None if the system does not have it."""
+    """Return the clock state from adjtimex, or None if the system lacks this call. The clock is not changed."""
     try:
         return int(ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(_TIMEX_BYTES)))
     except AttributeError:

@@ -29,7 +29,7 @@ class ChangeListener:
     """
 
     connected: Callable[[Collection[str] | None], None]
-    lost: Callable[[float], None]  # receives the seconds since notifications were last known to arrive
+    lost: Callable[[float], None]  # receives the seconds since the last successful heartbeat
     changed: Callable[[str], None]  # receives the key of the link
 
 

@@ -299,7 +299,7 @@ def _without_index(condition: ColumnElement[bool]) -> ColumnElement[bool]:
 
 
 def _contains(searched: ColumnElement[str], text: str) -> ColumnElement[bool]:
-    """Return the condition that a text in lower case contains `text`.
+    """Return the condition that a lower-case expression contains `text`.
 
     The database converts `text` to lower case, because Python converts some letters differently.
     """

@@ -67,7 +67,7 @@ class UtcTime(TypeDecorator[datetime]):
 
 
 class TextList(TypeDecorator[tuple[str, ...]]):
-    """A list of texts, stored as a JSON array. Text in it can be searched, because msgspec does not escape letters."""
+    """A list of texts, stored as a JSON array. It can be searched, because msgspec keeps non-ASCII letters."""
 
     impl = Text
     cache_ok = True
@@ -96,8 +96,8 @@ links = Table(
     Column("enabled", Boolean(), nullable=False, server_default=true()),
     Column("deleted_at", UtcTime(), nullable=True),
     Column("version", Integer(), nullable=False, server_default=text("1")),
-    # The time of the last change, by which listeners find changes that they missed. A retried create also updates it:
-    # it must not succeed before the standby has the link, and a transaction waits for the standby only if it writes.
+    # The time of the last change. Listeners use it to find changes that they missed. A retried create also updates it,
+    # so that its commit waits until the standby has the link. A transaction without a write would not wait.
     Column("touched_at", UtcTime(), nullable=False),
     Column("title", Text(), nullable=True),
     Column("note", Text(), nullable=True),

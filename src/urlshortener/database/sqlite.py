@@ -367,7 +367,7 @@ def _is_among(
 
 
 def _is_newer_than(row: ColumnElement[int]) -> ColumnElement[bool]:
-    """Return the condition that a link was created later than the links up to this row.
+    """Return the condition that a link is newer than all links up to this row number.
 
     Links that are created together have the same time, and are listed by id. If a search found only some of them, the
     list would skip the others.
@@ -379,8 +379,8 @@ def _is_newer_than(row: ColumnElement[int]) -> ColumnElement[bool]:
 def _last_row(before: datetime) -> ColumnElement[int]:
     """Return an upper bound for the row numbers of the links created at this time or earlier.
 
-    Links that are created at almost the same time may be stored in another order. So the result is the number of a link
-    that was created _MAX_DISORDER links later, if there are so many.
+    Links that are created at almost the same time may be stored in another order. So the bound includes up to
+    _MAX_DISORDER later links.
     """
     later = select(_ROW).where(links.c.deleted_at.is_(None), links.c.created_at > before)
     found = later.order_by(links.c.created_at, links.c.id).offset(_MAX_DISORDER).limit(1).scalar_subquery()

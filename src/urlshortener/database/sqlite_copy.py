@@ -26,7 +26,7 @@ class Snapshot:
                 f"file:{quote(str(path.absolute()))}?mode=rw", uri=True, timeout=_LOCK_SECONDS, isolation_level=None
             )
             self._connection.execute("BEGIN")
-            self._connection.execute("SELECT count(*) FROM sqlite_schema").fetchone()  # the first read fixes the moment
+            self._connection.execute("SELECT count(*) FROM sqlite_schema").fetchone()  # this read starts the snapshot
         except sqlite3.Error as error:
             raise _unreadable(path, error) from error
 

@@ -31,7 +31,7 @@ class DeadLetter:
 
     @property
     def is_valid_event(self) -> bool:
-        """Whether this version can read the message. If so, an older version or the broker has rejected it."""
+        """Whether this version can read the message. If so, it was rejected by an older version or by the broker."""
         try:
             return bool(decode(self.body))
         except InvalidEvent:

@@ -47,7 +47,7 @@ class Visitors:
         day = at.astimezone(self._zone).date()
         if day != self._day:
             key = blake2b(day.isoformat().encode(), key=self._secret, digest_size=_KEY_BYTES).digest()
-            # With BLAKE2, a key as a prefix of the data is as secure as the parameter `key`, and faster by one block.
+            # With BLAKE2, prepending the key to the data is as secure as the parameter `key`, and saves one block.
             self._hash_of_day = blake2b(key, digest_size=_HASH_BYTES)
             self._day = day
         return self._hash_of_day

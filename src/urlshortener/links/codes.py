@@ -90,7 +90,7 @@ def code_in_path(path: str) -> str | None:
 def codes_in_path(path: str) -> tuple[str, ...]:
     """Return the codes that a URL path may contain, the most likely first, or none if it cannot be a short link.
 
-    Usually, this is only the result of `code_in_path`. But a later version may have created a code with other
+    Usually, the only candidate is the result of `code_in_path`. But a later version may have created a code with other
     characters, so the code in `/v1.2` may be `v1.2` or `v1`.
     """
     code = code_in_path(path)

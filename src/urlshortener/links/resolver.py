@@ -27,7 +27,7 @@ REPLICA_TIMEOUT_SECONDS = 0.3  # if a replica does not answer within this time, 
 PRIMARY_SECONDS = 2.0
 PROBE_SECONDS = 1.0  # during an outage, how often a lookup in the background tests whether the database is back
 OUTAGE_SECONDS = 2.0  # longer than PROBE_SECONDS, so that the outage is not considered over before the next test
-ABSENT_SECONDS = 5.0  # for how long a code that had no link is looked up only in the primary
+ABSENT_SECONDS = 5.0  # after a code was not found, it is looked up only in the primary for this long
 START_SECONDS = 2.0
 WARM_PAGE = 1_000
 
@@ -70,7 +70,8 @@ class LinkResolver:
        did not have it in a query that began after the request arrived.
     3. If the lookup fails or takes longer than 100 ms, return a stale cache entry, if it was up to date within the last
        `stale_max`. During an outage, stale entries are returned immediately, and a lookup in the background tests once
-       a second whether the database is back. If the code is not cached, one that differs only in case is used.
+       a second whether the database is back. If the code is not cached, a cached code that differs only in case is
+       used.
     4. Otherwise, raise StoreUnavailable within a second.
     """
 

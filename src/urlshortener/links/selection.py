@@ -18,7 +18,7 @@ SORTS = CREATED, CHANGED, CLICKS, LAST_CLICK = "created", "changed", "clicks", "
 class LinkFilter:
     """Selects links. Fields without a value do not restrict the selection.
 
-    Deleted links are only selected with the state DELETED, and purged links never.
+    Deleted links are only selected with the state DELETED. Purged links are never selected.
     """
 
     text: str = ""  # in the code, the title, a tag or the first 256 characters of the target, regardless of case
@@ -29,7 +29,7 @@ class LinkFilter:
     created_before: datetime | None = None
     domain: str | None = None  # of the target or of `expired_url`; subdomains are included
     created_by: str | None = None  # the name of a principal
-    space: str | None = None  # None: all spaces. LinkService always sets that of the principal
+    space: str | None = None  # None: all spaces. LinkService always sets the principal's space
     codes: tuple[str, ...] | None = None  # only links with one of these codes
 
     @property

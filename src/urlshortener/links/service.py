@@ -120,7 +120,7 @@ class LinkService:
         return link
 
     async def create_or_reuse(self, principal: Principal, new: NewLink, own_hosts: OwnHosts) -> tuple[Link, bool]:
-        """Like `create`, but with `new.reuse`, return an existing link if it is active and has the same values.
+        """Like `create`, but if `new.reuse` is set, return an active link with the same values if there is one.
 
         The values are the target, the options and, if the client has chosen one, the code. Also return whether the link
         is new. Two concurrent requests may still create two links.
@@ -149,7 +149,7 @@ class LinkService:
         """
         principal.require(Role.EDITOR)
         now = self._now()
-        ids = sorted((codes.random_id() for _ in new), reverse=True)  # so that lists show the first link first
+        ids = sorted((codes.random_id() for _ in new), reverse=True)  # so that lists keep the order of the request
         drafts = [self._draft_or_error(principal, each, own_hosts, now, id_) async for each, id_ in _in_steps(new, ids)]
         created = iter(await self._writer.create_many([draft for draft in drafts if isinstance(draft, Draft)]))
         outcomes = [next(created) if isinstance(draft, Draft) else draft for draft in drafts]
@@ -519,7 +519,7 @@ def _conflict(draft: Draft, taken: Collection[str], counts: Mapping[str, int]) -
 
 
 def _is_same(link: Link, draft: Draft) -> bool:
-    """Return whether a link has the options of a draft and, if the client has chosen a code, this code."""
+    """Return whether a link has the same options as a draft. If the client chose a code, it must match too."""
     has_code = not draft.code_was_chosen or link.code == draft.code
     return has_code and all(getattr(link, name) == getattr(draft, name) for name in _OPTIONS)
 

@@ -9,7 +9,7 @@ class Spellings:
     """The cached codes that contain upper-case letters. Other codes are found by converting a request to lower case.
 
     Earlier versions generated such codes, so there may be a million. A dictionary would need an entry and an object for
-    each. Instead, the codes are stored as lines in a few byte arrays, where each needs only its length and one byte.
+    each. Instead, the codes are stored as lines in a few byte arrays, which adds only one byte to each code.
     """
 
     def __init__(self) -> None:

@@ -138,7 +138,7 @@ def conditions_of(
         conditions.append(database.row_contains_word(links, selection.text))
     elif selection.text:
         spellings = {selection.text, _as_json(selection.text)[1:-1]}  # tags escape quotation marks and backslashes
-        limit = newest if len(spellings) == 1 else None  # old matches of one spelling would hide those of the other
+        limit = newest if len(spellings) == 1 else None  # with two spellings, a limit could skip matches
         conditions.append(or_(*(database.link_contains(text, limit, before) for text in spellings)))
     if selection.tag is not None:
         conditions.append(database.link_has_tag(selection.tag, newest, before))

@@ -46,7 +46,7 @@ class LinkWriter:
     was written, or else OutcomeUnknown.
 
     Even after the caller has got OutcomeUnknown, creates and deletions are retried for up to SETTLE_SECONDS. Changes
-    are not, because a later retry could overwrite another change.
+    are not retried then, because a later retry could overwrite another change.
     """
 
     def __init__(self, store: LinkRepository, cache: LinkCache) -> None:

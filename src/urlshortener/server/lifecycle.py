@@ -102,7 +102,7 @@ async def _drain(readiness: Readiness, signals: _Signals, delay: timedelta) -> N
 
 
 async def _finish(task: asyncio.Task[Any], cancel_at: float, ends_at: float) -> None:
-    """Wait for the task until `cancel_at`. Then cancel it repeatedly until it ends, but at most until `ends_at`.
+    """Wait for the task until `cancel_at`. Then cancel it repeatedly until it ends. Give up at `ends_at`.
 
     Each cancellation interrupts one step that hangs. Then the task continues with its next step.
     """

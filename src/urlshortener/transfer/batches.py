@@ -51,7 +51,7 @@ class _Keys:
     """Derives the idempotency key of a row from its values, unless the row already contains a key.
 
     So a row keeps its key if other rows are added, corrected or removed before the next import. If several rows have
-    the same values, their keys are numbered, so that each row creates a link. If they also have a code, all get the
+    the same values, their keys are numbered, so that each row creates a link. Identical rows with a code all get the
     same key, because only one link can have the code.
     """
 

@@ -86,7 +86,7 @@ def unknown_columns(names: Sequence[str]) -> Collection[str]:
 
 
 def redundant_columns(names: Sequence[str]) -> Collection[str]:
-    """Return the synonyms of fields that have a column with their own name, such as `Campaign` next to `Tags`."""
+    """Return column names that are synonyms of another column, such as `Campaign` if there is also `Tags`."""
     present = set(map(plain_name, names))
     fields = {name: plain_name(field) for name in names if (field := _field_of(name))}
     return {name for name, field in fields.items() if field in present and field != plain_name(name)}

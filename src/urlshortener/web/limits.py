@@ -78,9 +78,10 @@ class RequestLimits:
             self._new_links.count(principal.name, number)
 
     def begin_sign_in(self, scope: Scope, email: str) -> None:
-        """Count an attempt to sign in, before the password is checked. Raises TooManyRequests.
+        """Count an attempt to sign in. Raises TooManyRequests.
 
-        So simultaneous attempts cannot exceed the limit. Call `undo_sign_in` unless the password was wrong.
+        Call this before checking the password, so that simultaneous attempts cannot exceed the limit. Call
+        `undo_sign_in` unless the password was wrong.
         """
         if client := self._network(scope) or email[:_MAX_EMAIL_LENGTH]:
             self._failed_sign_ins.check(client)

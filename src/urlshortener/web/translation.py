@@ -56,7 +56,7 @@ def language_of(request: Request) -> str:
 
 
 async def preload(load: Callable[[str], None], language: str) -> None:
-    """Call `load` in a thread, so that redirects do not wait for it, unless it has already loaded this language."""
+    """Call `load` once for each language. It runs in a thread, so that redirects do not wait for it."""
     if (load, language) not in _LOADED:
         await asyncio.get_running_loop().run_in_executor(_LOADER, load, language)
         _LOADED.add((load, language))

@@ -281,7 +281,7 @@ class RedisClient:
         has_changed = connection.run_id != self.run_id
         if has_changed:
             self._begin_generation(connection.run_id)
-        # Before the next `await`, during which a connection to another server may begin another generation.
+        # Do this before the next `await`, during which another task may connect to a different server.
         connection.generation, self._master = self.generation, address
         if has_changed:
             await _check_eviction_policy(connection)
@@ -313,7 +313,7 @@ def make_connection(host: str, port: int, credentials: RedisServer | Sentinels) 
 
 
 async def _ask_sentinel(host: str, port: int, master: str) -> tuple[str, int] | None:
-    """The master's address as this Sentinel knows it, or None if it does not answer in time."""
+    """The master's address according to this Sentinel, or None if it does not answer in time."""
     connection = make_connection(host, port, RedisServer(host, port))
     try:
         async with asyncio.timeout(_SENTINEL_SECONDS):

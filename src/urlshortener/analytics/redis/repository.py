@@ -76,7 +76,7 @@ class RedisAnalytics:
     have it.
     """
 
-    # Small batches, because each blocks Redis. Several at a time, because each may have to wait for a slow replica.
+    # Batches are small, because each blocks Redis. Several run at once, because each may wait for a slow replica.
     batch_limits = BatchLimits(events=2048, concurrent_batches=4)
 
     def __init__(

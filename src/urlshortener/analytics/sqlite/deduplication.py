@@ -92,7 +92,7 @@ def to_json(values: object) -> str:
 
 # Each row has the request ids of a whole batch. An indexed row for each id would cost a page write per id.
 REQUESTS_TABLE = "CREATE TABLE requests (counted_us INTEGER NOT NULL, ids BLOB NOT NULL)"
-_BUCKETS = 1024  # more would be faster to search, but fragment the heap while they grow
+_BUCKETS = 1024  # more buckets would speed up searches, but fragment the heap
 
 
 @dataclass(frozen=True, slots=True)

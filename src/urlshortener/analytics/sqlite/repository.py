@@ -143,7 +143,7 @@ class SqliteAnalytics:
     ) -> tuple[list[Access], FirstTries]:
         """Count the accesses that are neither duplicates nor retries by a proxy.
 
-        Returns the accesses that are not duplicates, and those of them that are not retries either.
+        Returns two results: the accesses without duplicates, and the accesses without duplicates and retries.
         """
         new = mark_counted(connection, accesses, now_us)
         first_tries = self._counted_requests.first_tries(new, now_us)
@@ -342,7 +342,7 @@ def _delete_links(connection: sqlite3.Connection, codes: str, days: str) -> None
     deleted = connection.execute("DELETE FROM links WHERE code IN (SELECT value FROM json_each(?))", (codes,)).rowcount
     connection.execute("UPDATE summary SET total = total - ?", (deleted,))
     for table in ("visitors", "day_values", "quarters"):
-        # The days are listed, because in the keys of these tables, the day comes first.
+        # The days are listed, because the primary keys of these tables begin with the day.
         is_listed = "day IN (SELECT value FROM json_each(?)) AND code IN (SELECT value FROM json_each(?))"
         connection.execute(f"DELETE FROM {table} WHERE {is_listed}", (days, codes))  # noqa: S608
 

@@ -82,7 +82,7 @@ def open_file(path: Path, reader_count: int) -> tuple[sqlite3.Connection, list[s
     """
     try:
         writer = _connect(path)
-        _upgrade_layout(writer, path)  # first, because it rejects files with other content, which must not be changed
+        _upgrade_layout(writer, path)  # first, so that an unrelated file is rejected before it is changed
         _set_pragmas(writer, *_WRITER_PRAGMAS)
         readers = [_connect(path) for _ in range(reader_count)]
         for reader in readers:

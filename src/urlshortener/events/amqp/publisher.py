@@ -36,7 +36,7 @@ _MAX_EVENTS = 256  # per message
 _BATCH_SECONDS = 0.05
 _SHORT_BATCH_SECONDS = 0.01
 _MEDIUM_EVENTS = 64
-_FULL_EVENTS = 128  # a message with this many counts as full, because whole frames rarely add up to _MAX_EVENTS
+_FULL_EVENTS = 128  # events in a message that is considered full; frames rarely add up to _MAX_EVENTS
 _FULL_BYTES = 64 * 1024
 _MAX_UNCONFIRMED_MESSAGES = 64
 _MAX_UNCONFIRMED_BYTES = 1 << 20
@@ -189,8 +189,8 @@ class _Window:
     """The unconfirmed messages. Their number and total size are limited, because all are sent again after a failure."""
 
     def __init__(self) -> None:
-        # The key contains the count, because an event that is written after the empty last message of an epoch has the
-        # same `first_seq` as this message.
+        # The key includes the count, because `first_seq` is not unique. The last message of an epoch may be empty, and
+        # an event that is written later then has the same `first_seq`.
         self._sent: dict[tuple[str, int, int], _SentMessage] = {}
         self._bytes = 0
         self._below_limit = asyncio.Event()

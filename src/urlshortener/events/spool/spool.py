@@ -332,8 +332,8 @@ class Spool:
     def unsent(self) -> int:
         """The number of events that are not done. For adopted epochs, it is an estimate.
 
-        A closed epoch that is not finished counts as at least one event. Together, all epochs that could not be adopted
-        yet count as one event.
+        A closed epoch that is not finished counts as at least one event. If any epochs are still waiting for adoption,
+        1 is added.
         """
         on_disk = sum(epoch.unsent for epoch in self._epochs())
         return len(self._unwritten) + self._overflow.events + self._adopted.has_more + on_disk

@@ -24,7 +24,7 @@ class _OpenFile:
 
 
 class SpoolCopy:
-    """The events that are not done when this object is created, and those that are added until `extend` is called."""
+    """A snapshot of the events that are not done. `extend` adds the events that were written since."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -84,7 +84,7 @@ def _copy_segment(segment: _OpenFile, path: Path) -> None:
         source.seek(0)
         shutil.copyfileobj(source, target)
         target.truncate(segment.size)
-    # The last frame may be incomplete, because it was just being written. Without it, the copy has no damaged part.
+    # The last frame may be incomplete, because it was just being written. Omit it, so that the copy is not damaged.
     os.truncate(path, _end_of_frames(path))
 
 

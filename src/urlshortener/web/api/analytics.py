@@ -171,7 +171,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
 
     @router.get("/{code}/explain", responses=problems(401, 404, 422, 503))
     async def explain_count(code: str) -> Explanation:
-        """Explain why the count of a link is what it is."""
+        """Explain the count of a link."""
         return Explanation.of(await explainer.explain(code))
 
     return router

@@ -89,7 +89,7 @@ class LinkAnalytics:
     visitors: Annotated[int, Field(description="The sum of each day's distinct visitors, accurate to 2 %.")]
     start: Annotated[date, Field(description="The first day.")] = OMITTED
     end: Annotated[date, Field(description="The day after the last day.")] = OMITTED
-    previous: Annotated[Totals, Field(description="The counts of the previous period, unless deleted.")] = OMITTED
+    previous: Annotated[Totals, Field(description="The previous period. Omitted if its counts were deleted.")] = OMITTED
 
     @classmethod
     def of(cls, stats: LinkStats) -> "LinkAnalytics":
@@ -117,8 +117,8 @@ class LinkAnalyticsPage:
     total: Annotated[
         int,
         Field(
-            description="The number of links in the whole list. The list for a period may omit links that are not "
-            "among the 1,000 most followed links of any day."
+            description="The number of links in the whole list. For a period, a link may be omitted if it was "
+            "never among the 1,000 most followed links of a day."
         ),
     ]
 
@@ -133,7 +133,7 @@ class Summary:
     access_count: Annotated[int, Field(description="All redirects, including those of bots.")]
     bots: int
     visitors: Annotated[int, Field(description="The sum of each link's distinct visitors on each day.")]
-    previous: Annotated[Totals, Field(description="The counts of the previous period, unless deleted.")] = OMITTED
+    previous: Annotated[Totals, Field(description="The previous period. Omitted if its counts were deleted.")] = OMITTED
 
     @classmethod
     def of(cls, as_of: datetime, stats: PeriodStats, previous: PeriodStats | None) -> "Summary":
@@ -207,7 +207,7 @@ class Breakdown:
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """Why the count of a link is what it is. Numbers are null while they cannot be read."""
+    """An explanation of a link's count. A number is null if its database is unavailable."""
 
     code: str
     answered: Annotated[

@@ -1,7 +1,7 @@
 """Parses JSON request bodies.
 
-This is done with msgspec, which is fast. If msgspec rejects a body, the standard library parses it again. It accepts
-some invalid text, so that the error can name the field that contains this text.
+This is done with msgspec, which is fast. If msgspec rejects a body, the standard library parses it again. That parser
+accepts some invalid strings, so the error can name the field that contains one.
 """
 
 import json

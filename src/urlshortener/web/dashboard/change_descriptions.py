@@ -63,7 +63,7 @@ def _format(name: str, value: Any, zone: tzinfo) -> str:
 
 
 def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None) -> Mapping[str, int]:
-    """Return when the target changed in the period of a graph, as text, and the number of the bar for each time."""
+    """Return the target changes in the period of a graph. Each formatted time maps to the index of its bar."""
     if clicks is None:
         return {}
     starts = [at for at, _ in clicks.graph.buckets]

@@ -30,7 +30,7 @@ from urlshortener.web.translation import format_date, translate
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
 _COUNT = re.compile("[0-9]{1,12}")
 
-# What can be done with many links, and what the list says afterwards.
+# The actions for many links, and the message that the list shows after each.
 _ACTIONS = {
     "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added the tag to %(links)s.")),
     "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed the tag from %(links)s.")),
@@ -54,7 +54,7 @@ _ACTIONS = {
 
 
 def message_of(query: QueryParams) -> str:
-    """Return the message about the change that led to the list, or an empty text."""
+    """Return the message that confirms the preceding change, or an empty string."""
     action, count = query.get("done", ""), query.get("count", "")
     if action not in _ACTIONS or not _COUNT.fullmatch(count):
         return ""
@@ -193,7 +193,7 @@ def _confirmation(view: ListView, form: Mapping[str, str], total: int) -> Respon
 
 
 def _progress(view: ListView, form: Mapping[str, str], *, total: int, count: int, cursor: str) -> Response:
-    """Show how many links are changed. With script, the page sends its form at once to continue."""
+    """Show how many links are changed. With JavaScript, the page submits its form at once to continue."""
     return _step("change_progress.html", view, form, total, {"count": str(count), "cursor": cursor})
 
 
@@ -213,7 +213,7 @@ def _finished(view: ListView, action: str, count: int, selected: Sequence[str] =
 
 
 def _day(text: str) -> str:
-    """Return the value of a date field as the reader writes it."""
+    """Format the value of a date field in the reader's language."""
     try:
         return format_date(date.fromisoformat(text))
     except ValueError:

@@ -7,11 +7,11 @@ _GAP = 0.15  # between two bars, relative to their distance
 _MIN_HEIGHT = 2  # so that one click is visible beside a thousand
 
 
-_ROUND = (2, 4, 6, 8, 10, 12, 16, 20, 30, 40, 50, 60, 80, 100)  # half of each is a whole number
+_ROUND = (2, 4, 6, 8, 10, 12, 16, 20, 30, 40, 50, 60, 80, 100)  # all are even
 
 
 def round_up(count: int) -> int:
-    """Return a round number that is not lower, for the top of a scale. Half of it is a whole number."""
+    """Round a count up for the top of a scale. The result is even, so the middle is a whole number."""
     unit: int = 10 ** max(0, len(str(count)) - 2)
     return next(number * unit for number in _ROUND if number * unit >= count)
 

@@ -32,7 +32,7 @@ _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
 _MAX_VALUE_LENGTH = 64
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 _MAX_BARS = 100
-_MAX_SECONDS = 3.0  # then the page appears without numbers, which follow later
+_MAX_SECONDS = 3.0  # after this time, the page is shown without numbers, and loads them later
 _TOO_OLD = Message("Clicks from this period can no longer be filtered. Choose later dates.")
 TOP_LINKS = 10
 
@@ -135,7 +135,7 @@ class Clicks:
 
     @property
     def change(self) -> str:
-        """The change from the previous period, such as `+12 %`. Empty if it had only few clicks."""
+        """The change from the previous period, such as `+12 %`. Empty if that period had too few clicks."""
         before = self.previous_total or 0
         return f"{round(100 * (self.total - before) / before):+d} %" if before >= _MIN_FOR_PERCENT else ""
 
@@ -174,7 +174,7 @@ class Clicks:
 
 
 class ClicksReader:
-    """Reads what a view shows."""
+    """Reads the clicks for a view."""
 
     def __init__(self, analytics: AnalyticsService, explainer: CountExplainer, locations: Locations) -> None:
         self._analytics = analytics
@@ -250,7 +250,7 @@ class ClicksReader:
         start = max(period.start, self._analytics.first_single_day)
         if start >= period.end:
             raise InvalidParameter(_TOO_OLD, "from")
-        # Clicks with a value are only stored by day, so a day that has not ended cannot be compared.
+        # Filtered clicks are only stored by day, so a day that has not ended cannot be compared.
         has_ended = period.end <= self._analytics.today
         period = Period(start, period.end)
         return await self._analytics.value_series(subject, *view.value, period, before=before if has_ended else None)

@@ -36,7 +36,7 @@ class _Tagged:
 
 
 class GroupPages:
-    """Shows the clicks on several links like those on a single link."""
+    """Shows the clicks on a group of links, in the same layout as for a single link."""
 
     def __init__(self, links: LinkService, clicks: ClicksReader) -> None:
         self._links = links

@@ -34,7 +34,7 @@ COLUMNS = {
     "enabled": Message("Enabled"),
 }
 CHOICES = {**COLUMNS, **{name: name for name in PARAMETERS}}
-"""What people can use an unknown column for."""
+"""The fields that people can assign to an unknown column."""
 
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
@@ -91,7 +91,7 @@ class LinkTable:
 
     @property
     def text(self) -> str:
-        """The table as cells that were copied from a spreadsheet."""
+        """The table in the format of cells copied from a spreadsheet."""
         return format_rows([self.columns, *self.rows], "\t")
 
     def only(self, positions: Collection[int]) -> "LinkTable":
@@ -119,7 +119,7 @@ def _values(fields: Sequence[str | None], names: Sequence[str], row: TableRow) -
 
 
 def _with_url(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[str]:
-    """If no column is known to contain the URLs, but exactly one has a URL in the first row, call it `url`."""
+    """Detect a missing `url` column: it is the only column with a URL in the first row, if there is one."""
     unknown = unknown_columns(names)
     try:
         match_columns([name for name in names if name not in unknown])

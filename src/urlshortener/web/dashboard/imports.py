@@ -95,7 +95,7 @@ class ImportPages:
     async def _create(
         self, request: Request, principal: Principal, table: LinkTable, id_: str, only_valid: bool
     ) -> Response:
-        """Create all links, or none if a row has an error, unless `only_valid`."""
+        """Create all links. If a row has an error, create none, or with `only_valid` those of the other rows."""
         prefix = _key_prefix(id_)
         try:
             is_repeated = bool(await self._links.find_created(principal, prefix))
@@ -157,7 +157,7 @@ async def _table_page(
     """Show a table. `created_url` is the page of the links that were created from other rows, if any."""
     messages = {position: _messages(error, table.columns) for position, error in sorted(errors.items())}
     count = sum(any(row) for row in table.rows)
-    # Rendering 1,000 rows takes longer than redirects should wait.
+    # Rendering 1,000 rows in the event loop would delay redirects.
     return await asyncio.to_thread(
         render,
         "import_table.html",
@@ -173,7 +173,7 @@ async def _table_page(
 
 
 def _messages(error: InvalidRequest, columns: Sequence[str]) -> Mapping[str, str]:
-    """Return the message for a row, by the name of the wrong column, or of the first column if it is unknown."""
+    """Return a row's error message, keyed by the invalid column. If that is unknown, use the first column."""
     if isinstance(error, KeyReused | Gone):
         return {"url": Message("A link was already created from this row. Change it in the list of links.")}
     ((field, message),) = error_messages(error).items()

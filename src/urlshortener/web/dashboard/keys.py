@@ -25,7 +25,7 @@ _ROLES = {
 
 
 class KeyPages:
-    """Shows the keys, and a new key once."""
+    """Lists the keys. The secret of a new key is shown only once."""
 
     def __init__(self, keys: ApiKeys, public_url: PublicUrl, now: Callable[[], datetime]) -> None:
         self._keys = keys

@@ -1,4 +1,4 @@
-"""What the pages call values that are stored in English."""
+"""Translatable labels for values that are stored in English."""
 
 from urlshortener.analytics.locations import UNKNOWN
 from urlshortener.analytics.sources import DIRECT, QR_CODE

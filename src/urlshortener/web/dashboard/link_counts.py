@@ -11,7 +11,7 @@ from urlshortener.errors import Unavailable
 
 _MAX_SECONDS = 1.0  # afterwards, the list appears without the counts
 _HEIGHT = 20
-_MIN_TOP = 5  # clicks: the line of a link with few clicks stays low
+_MIN_TOP = 5  # in clicks, so that the graph of a link with few clicks stays low
 
 
 @dataclass(frozen=True, slots=True)

@@ -97,7 +97,7 @@ def read_changes(form: Mapping[str, str]) -> Change:
 
 
 def error_messages(error: InvalidRequest | None) -> dict[str, str]:
-    """Return the message for the page, by the name of the wrong field, which is empty if it is unknown.
+    """Return the error message, keyed by the invalid field. The key is empty if the field is unknown.
 
     If the message begins with the API's name of the field, the name is replaced.
     """

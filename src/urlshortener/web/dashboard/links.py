@@ -80,7 +80,7 @@ class LinkPages:
     async def create(self, request: Request, principal: Principal) -> Response:
         """Create a link. After an error, show the form again with everything that was typed.
 
-        With the field `fill`, only put the campaign in its value into the form.
+        If the form has the field `fill`, create no link, but copy the campaign parameters from its value into the form.
         """
         form = await read_form(request)
         if "fill" in form:

@@ -106,7 +106,8 @@ class LivePage:
     def _by_second(self, loop_time: float) -> list[int]:
         """Return the number of waiting clicks in each of the last seconds.
 
-        Other replicas answer some of the requests, so a number is used until the next one is read.
+        This process may lack some seconds, because other replicas answered those requests. They repeat the previous
+        number.
         """
         counts = [0] * _SHOWN_SECONDS
         for at, waiting in self._waiting:

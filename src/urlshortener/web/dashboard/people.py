@@ -25,7 +25,7 @@ _ROLES = {
 
 
 class PeoplePages:
-    """Shows the people, and the link of a new invitation once."""
+    """Lists the people. The link of a new invitation is shown only once."""
 
     def __init__(self, people: People, public_url: PublicUrl) -> None:
         self._people = people
@@ -47,7 +47,7 @@ class PeoplePages:
             return redirect(PEOPLE)
         try:
             email = form.get("email", "")
-            known = await self._people.find(email)  # with a new password, they keep their role
+            known = await self._people.find(email)  # a password reset does not change the role
             token = await self._people.invite(principal, email, role)
         except InvalidRequest as error:
             return await self._page(principal, form, error=error)

@@ -34,7 +34,8 @@ class ProxyAuth:
     async def find(self, request: Request) -> Principal | None:
         """Return the person whom the proxy has signed in.
 
-        Invited people have their own role, and others the highest role of their groups. Return None without a role.
+        Invited people keep their own role. Others get the highest role of their groups. Return None if the person has
+        no role.
         """
         if not self._header or not self._proxies.is_from_proxy(request.scope):
             return None
@@ -46,12 +47,12 @@ class ProxyAuth:
     def _by_groups(self, request: Request, name: str) -> Principal | None:
         groups = re.split(r"\s*[,|]\s*", _only_value(request, self._groups_header))
         roles = {self._group_roles[group] for group in groups if group in self._group_roles}
-        if "@" not in name:  # other names could be those of API keys, or of the holder of ADMIN_TOKEN
+        if "@" not in name:  # add a prefix, so that the name differs from those of API keys
             name = f"user {name}"
         return next((Principal(name, role) for role in reversed(Role) if role in roles), None)
 
 
 def _only_value(request: Request, header: str) -> str:
-    """Return the value of a header. If there are several, return an empty text, because a client may have sent one."""
+    """Return the value of a header, or an empty string if it is repeated, because one value may be forged."""
     values = request.headers.getlist(header)
     return values[0].strip() if len(values) == 1 else ""

@@ -21,7 +21,7 @@ _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")
 
 
 async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, back_url: str) -> Response:
-    """Return a page from the position `start` in the query, or with `zip` a file with all of these links."""
+    """Return a page that begins at the query parameter `start`, or a ZIP file of all links if `zip` is set."""
     if "zip" in request.query_params:
         headers = {"Content-Disposition": 'attachment; filename="qr-codes.zip"'}
         return Response(await _zip_file(links, origin), headers=headers, media_type="application/zip")

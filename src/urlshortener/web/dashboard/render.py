@@ -66,7 +66,8 @@ def static_route() -> Route:
 def with_compression(route: Route) -> Route:
     """Return a route that responds like this one, with compressed pages.
 
-    Updates of a page are not compressed: they repeat its URL automatically, even if another site has chosen it.
+    Automatic updates of a page are not compressed. They appear to come from our own site, but use the URL of the page,
+    which another site may have chosen (see web/compression.py).
     """
 
     async def endpoint(request: Request) -> Response:
@@ -116,7 +117,7 @@ def redirect(url: str) -> Response:
 
 
 def is_scripted(request: Request) -> bool:
-    """Whether script.js shows errors, so that the page and everything typed there remains."""
+    """Whether script.js displays errors on the current page, which keeps what the user has typed."""
     return "hx-request" in request.headers
 
 

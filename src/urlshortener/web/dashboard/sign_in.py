@@ -73,7 +73,7 @@ class SignIn:
     ) -> Route:
         """A route whose handler is only called for people who have signed in and have this role or a higher one.
 
-        `during_outage` answers instead while sessions cannot be checked. Its response must contain nothing private.
+        While sessions cannot be checked, `during_outage` is called instead. Its response must contain nothing private.
         """
 
         async def endpoint(request: Request) -> Response:

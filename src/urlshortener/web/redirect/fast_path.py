@@ -262,7 +262,7 @@ class FastProtocol(LimitedProtocol):
             self.read = self._read_first
 
     def _read_first(self, data: bytes) -> list[tuple[PlainHead, bytes]]:
-        """Parse the first input of a connection, and search it for forwarded headers that are ignored.
+        """Parse the first input of a connection, and warn about forwarded headers from an untrusted client.
 
         The search is slow, so later input is parsed without it.
         """
@@ -271,7 +271,7 @@ class FastProtocol(LimitedProtocol):
         return self.read(data)
 
     def _use_framework(self, data: bytes) -> None:
-        """Search the input for forwarded headers that are ignored, and pass it to the HTTP parser."""
+        """Warn about forwarded headers from an untrusted client, and pass the input to the HTTP parser."""
         if not IgnoredHeader.is_logged and not self._redirects.trusts(self.peer):
             IgnoredHeader.look_for(self.peer, data)
         super().data_received(data)

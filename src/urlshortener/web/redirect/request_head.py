@@ -127,7 +127,7 @@ def _head(request_id_header: str | None, *, is_host_first: bool) -> re.Pattern[b
 
 
 def _ordinary_header(prefix: bytes, special: list[bytes]) -> bytes:
-    """Return a pattern for header names that begin with this prefix and a letter, if no special name does."""
+    """Return a pattern for header names with this prefix, whose next letter rules out all special headers."""
     taken = {name[len(prefix)] for name in special if name.startswith(prefix)}
     letters = bytes(letter for letter in range(ord("a"), ord("z") + 1) if letter not in taken)
     return rb"%b[%b%b]%b*+:[^\r]*+" % (prefix and _name(prefix), letters, letters.upper(), _IN_NAMES)
