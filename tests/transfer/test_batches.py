@@ -6,8 +6,8 @@ from datetime import UTC
 
 from urlshortener.links.service import NewLink
 from urlshortener.transfer.batches import MAX_ROWS, batches
+from urlshortener.transfer.csv_reader import read_table
 from urlshortener.transfer.spreadsheet import read_links
-from urlshortener.transfer.table import read_table
 
 URL = "https://example.com/"
 

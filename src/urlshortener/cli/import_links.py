@@ -9,9 +9,9 @@ from urlshortener.cli.api_client import ApiClient, Progress
 from urlshortener.errors import InvalidRequest
 from urlshortener.settings import Settings
 from urlshortener.transfer.batches import MAX_ROWS, batches
+from urlshortener.transfer.csv_reader import read_table
 from urlshortener.transfer.result_file import ResultFile
 from urlshortener.transfer.spreadsheet import match_columns
-from urlshortener.transfer.table import read_table
 
 
 async def run(settings: Settings, arguments: argparse.Namespace) -> int:

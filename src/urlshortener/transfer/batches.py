@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from urlshortener.transfer.csv_reader import Table, TableRow
 from urlshortener.transfer.spreadsheet import format_rows, match_columns
-from urlshortener.transfer.table import Table, TableRow
 
 MAX_ROWS = 1_000  # in one request
 _MAX_BYTES = 3 * 1024 * 1024

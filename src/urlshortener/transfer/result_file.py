@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Self, TextIO
 
+from urlshortener.transfer.csv_reader import Table, TableRow
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
-from urlshortener.transfer.table import Table, TableRow
 
 _RESULT_COLUMNS = {"error", "short_url"}
 

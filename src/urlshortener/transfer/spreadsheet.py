@@ -14,8 +14,8 @@ from urlshortener.field_synonyms import find, nearest, plain_name
 from urlshortener.links.link import ClickTotal, Link
 from urlshortener.links.service import NewLink
 from urlshortener.messages import Message
+from urlshortener.transfer.csv_reader import TableRow, read_table
 from urlshortener.transfer.formulas import escape_formula, unescape_formula
-from urlshortener.transfer.table import TableRow, read_table
 from urlshortener.transfer.times import parse_time
 
 _MAX_SHOWN = 64  # longer names are truncated in error messages

@@ -12,8 +12,8 @@ from types import MappingProxyType
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.service import NewLink
 from urlshortener.messages import Message
+from urlshortener.transfer.csv_reader import TableRow, read_table
 from urlshortener.transfer.spreadsheet import format_rows, match_columns, read_links, redundant_columns, unknown_columns
-from urlshortener.transfer.table import TableRow, read_table
 from urlshortener.web.dashboard.link_form import with_scheme
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
 
