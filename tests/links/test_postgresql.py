@@ -23,7 +23,7 @@ from tests.local_servers.waiting import wait_until
 from urlshortener.database import postgresql_listen
 from urlshortener.database.postgresql import PostgresqlDatabase
 from urlshortener.database.postgresql import migrate as migrate_links
-from urlshortener.database.postgresql_connect import Connector, Role, Servers
+from urlshortener.database.postgresql_connect import Connector, HostRole, Servers
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
 from urlshortener.links.link import Change, Draft, Link
 from urlshortener.links.sql_repository import SqlLinkRepository
@@ -274,7 +274,7 @@ async def test_a_host_that_is_starting_does_not_delay_the_next_one(
     assert isinstance(refusal, asyncpg.CannotConnectNowError)
     address = servers("postgres", starting, postgresql_pair.primary)
     async with time_limit(1):
-        connection = await Connector(address, Role.PRIMARY, {}).connect()
+        connection = await Connector(address, HostRole.PRIMARY, {}).connect()
     assert await connection.fetchval("SELECT pg_is_in_recovery()") is False
     await connection.close()
 
@@ -350,7 +350,7 @@ async def test_readers_prefer_a_replica_and_fall_back_to_the_primary(
     postgresql_pair: PostgresqlPair,
 ) -> None:
     address = servers("postgres", *postgresql_pair.members)
-    connector = Connector(address, Role.REPLICA_IF_ANY, {})
+    connector = Connector(address, HostRole.REPLICA_IF_ANY, {})
     for _ in range(4):
         connection = await connector.connect()
         assert await connection.fetchval("SELECT pg_is_in_recovery()") is True
@@ -365,7 +365,7 @@ async def test_a_silent_host_does_not_delay_the_next_one(postgresql: Postgresql)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         hosts = (silent.getsockname(), (postgresql.host, postgresql.port))
         address = Servers(hosts, postgresql.user, postgresql.password, "postgres")
-        connector = Connector(address, Role.PRIMARY, {})
+        connector = Connector(address, HostRole.PRIMARY, {})
         async with time_limit(2):
             await (await connector.connect()).close()
         async with time_limit(0.5):  # the last good host is tried first
@@ -373,7 +373,7 @@ async def test_a_silent_host_does_not_delay_the_next_one(postgresql: Postgresql)
 
 
 async def test_connections_are_configured_so_that_the_kernel_detects_a_vanished_server(postgresql: Postgresql) -> None:
-    connection = await Connector(servers("postgres", postgresql), Role.PRIMARY, {}).connect()
+    connection = await Connector(servers("postgres", postgresql), HostRole.PRIMARY, {}).connect()
     peer = connection._transport.get_extra_info("socket")  # type: ignore[attr-defined]
     assert peer.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE) == 1
     assert peer.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 2

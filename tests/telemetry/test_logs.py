@@ -21,7 +21,7 @@ from urlshortener.telemetry import (
     start_span,
     use_span,
 )
-from urlshortener.telemetry.logs import EVENTS, RateLimit
+from urlshortener.telemetry.logs import EVENTS, RateLimitFilter
 
 ROOT = Path(__file__).parent.parent.parent
 METHODS = {"debug", "info", "warning", "error", "exception", "critical"}
@@ -103,7 +103,7 @@ async def test_a_line_has_the_ids_of_its_request_and_trace(lines: io.StringIO) -
 
 def test_repeated_lines_are_dropped_and_counted() -> None:
     now = 0.0
-    rate_limit = RateLimit(clock=lambda: now)
+    rate_limit = RateLimitFilter(clock=lambda: now)
     suppressed = LOG_LINES_SUPPRESSED.labels("waiting")._value.get()
 
     def log(event: str) -> logging.LogRecord | None:

@@ -49,7 +49,15 @@ from urlshortener.backoff import Backoff
 from urlshortener.database import migrations
 from urlshortener.database.base import ChangeListener, RowRefused, columns_of
 from urlshortener.database.migrations import MigrationOutcome
-from urlshortener.database.postgresql_connect import DRIVER_ERRORS, Connector, Driver, NoServer, Role, Servers, sqlstate
+from urlshortener.database.postgresql_connect import (
+    DRIVER_ERRORS,
+    Connector,
+    Driver,
+    HostRole,
+    NoServer,
+    Servers,
+    sqlstate,
+)
 from urlshortener.database.postgresql_listen import CHANNEL, NotificationListener
 from urlshortener.database.schema import HAS_TAGS, SEARCHED_LENGTH, UtcTime, links, searched_fields, searched_text
 from urlshortener.database.shielded_tasks import ShieldedTasks
@@ -115,7 +123,7 @@ async def migrate(servers: Servers) -> MigrationOutcome:
     While a migration waits for a table lock, it blocks all later queries on that table. So it waits only briefly. If it
     does not get the lock, for example because a backup is reading the table, it is retried for up to a minute.
     """
-    pool = _Pool("migrate", servers, Role.PRIMARY, 1, {"lock_timeout": f"{MIGRATE_SECONDS}s"})
+    pool = _Pool("migrate", servers, HostRole.PRIMARY, 1, {"lock_timeout": f"{MIGRATE_SECONDS}s"})
     clock = asyncio.get_running_loop().time
     started_at = clock()
     first: MigrationOutcome | None = None
@@ -147,12 +155,12 @@ class PostgresqlDatabase:
     def __init__(self, servers: Servers, read_servers: Servers | None = None) -> None:
         self.has_replica = read_servers is not None
         limits = {"statement_timeout": "5s", "lock_timeout": "3s", "idle_in_transaction_session_timeout": "10s"}
-        self._writers = _Pool("write", servers, Role.PRIMARY, WRITE_CONNECTIONS, limits)
-        self._readers = _Pool("read", servers, Role.PRIMARY, READ_CONNECTIONS, READ_SETTINGS, autocommit=True)
+        self._writers = _Pool("write", servers, HostRole.PRIMARY, WRITE_CONNECTIONS, limits)
+        self._readers = _Pool("read", servers, HostRole.PRIMARY, READ_CONNECTIONS, READ_SETTINGS, autocommit=True)
         self._slow_readers = _Pool(
             "slow_read",
             servers,
-            Role.PRIMARY,
+            HostRole.PRIMARY,
             1,
             SLOW_READ_SETTINGS,
             autocommit=True,
@@ -162,7 +170,7 @@ class PostgresqlDatabase:
         if read_servers is not None:
             # Without autocommit, `is_current` and the query are in one transaction. A pooler such as PgBouncer could
             # otherwise send them to different servers.
-            self._replicas = _Pool("replica", read_servers, Role.REPLICA_IF_ANY, READ_CONNECTIONS, READ_SETTINGS)
+            self._replicas = _Pool("replica", read_servers, HostRole.REPLICA_IF_ANY, READ_CONNECTIONS, READ_SETTINGS)
         self._servers = servers
         self._tasks = ShieldedTasks()
         self._notifications = NotificationListener(servers)
@@ -229,7 +237,7 @@ class PostgresqlDatabase:
         return await self._tasks.run(writing, timeout_seconds=WRITE_ANSWER_SECONDS, timeout_error=error)
 
     async def long_transaction(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
-        pool = _Pool("long_transaction", self._servers, Role.PRIMARY, 1, {"lock_timeout": "3s"})
+        pool = _Pool("long_transaction", self._servers, HostRole.PRIMARY, 1, {"lock_timeout": "3s"})
         try:
             return await pool.attempt(work, LONG_TRANSACTION_SECONDS)
         except _Retry as error:
@@ -345,7 +353,7 @@ class _Pool:
         self,
         name: str,
         servers: Servers,
-        role: Role,
+        role: HostRole,
         size: int,
         settings: dict[str, str],
         *,
@@ -357,7 +365,7 @@ class _Pool:
         self._generation = 0  # incremented after a lost connection, so that older connections are replaced
         self._preparing: dict[Driver, asyncio.TimerHandle] = {}
         self._unconfirmed: set[Driver] = set()
-        recycle_seconds = REPLICA_CONNECTION_SECONDS if role is Role.REPLICA_IF_ANY else -1
+        recycle_seconds = REPLICA_CONNECTION_SECONDS if role is HostRole.REPLICA_IF_ANY else -1
         options: dict[str, Any] = {"isolation_level": "AUTOCOMMIT"} if autocommit else {}
         self._engine = self._make_engine(size, pool_timeout=acquire_seconds, pool_recycle=recycle_seconds, **options)
 

@@ -26,7 +26,7 @@ CONNECT_SECONDS = 0.8  # for each host
 DRIVER_ERRORS = (DBAPIError, OSError, asyncpg.PostgresError, asyncpg.InterfaceError)
 
 
-class Role(Enum):
+class HostRole(Enum):
     """The server role that a connection requires."""
 
     PRIMARY = "primary"
@@ -50,7 +50,7 @@ class NoServer(Exception):
 class Connector:
     """Connects to a host with the required role."""
 
-    def __init__(self, servers: Servers, role: Role, settings: dict[str, str]) -> None:
+    def __init__(self, servers: Servers, role: HostRole, settings: dict[str, str]) -> None:
         self._servers = servers
         self._role = role
         self._settings = {
@@ -69,21 +69,21 @@ class Connector:
                 driver = await self._try_host(host)
                 if driver is None:
                     continue
-                if await _is_primary(driver) == (self._role is Role.PRIMARY):
+                if await _is_primary(driver) == (self._role is HostRole.PRIMARY):
                     self._last_good = host
                     return driver
                 others.callback(driver.terminate)
                 spare = spare or driver
-            if spare is not None and self._role is Role.REPLICA_IF_ANY:
+            if spare is not None and self._role is HostRole.REPLICA_IF_ANY:
                 others.pop_all()
                 return spare
         raise NoServer
 
     def _ordered_hosts(self) -> list[tuple[str, int]]:
         hosts = list(self._servers.hosts)
-        if self._role is Role.REPLICA_IF_ANY:
+        if self._role is HostRole.REPLICA_IF_ANY:
             random.shuffle(hosts)
-        return sorted(hosts, key=lambda host: host != self._last_good or self._role is not Role.PRIMARY)
+        return sorted(hosts, key=lambda host: host != self._last_good or self._role is not HostRole.PRIMARY)
 
     async def _try_host(self, host: tuple[str, int]) -> Driver | None:
         try:

@@ -19,8 +19,8 @@ from urlshortener.database.postgresql_connect import (
     DRIVER_ERRORS,
     Connector,
     Driver,
+    HostRole,
     NoServer,
-    Role,
     Servers,
     statement_within,
 )
@@ -80,7 +80,7 @@ class NotificationListener:
 @asynccontextmanager
 async def _listening(servers: Servers, listener: ChangeListener) -> AsyncIterator["_Heartbeat"]:
     """Connect to the primary, and wait until a first notification has arrived."""
-    driver = await Connector(servers, Role.PRIMARY, {"statement_timeout": "1s"}).connect()
+    driver = await Connector(servers, HostRole.PRIMARY, {"statement_timeout": "1s"}).connect()
     try:
         heartbeat = _Heartbeat(driver)
         driver.add_termination_listener(heartbeat.terminated)

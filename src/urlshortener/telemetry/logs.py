@@ -92,7 +92,7 @@ def set_up_logs(level: str, *, readable: bool) -> None:
     """Log to standard error: as text for people if `readable`, otherwise as JSON."""
     handler = logging.StreamHandler()
     handler.setFormatter(_TextFormatter() if readable else _JsonFormatter())
-    handler.addFilter(RateLimit())
+    handler.addFilter(RateLimitFilter())
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(logging.WARNING)
@@ -119,7 +119,7 @@ def _context_fields() -> dict[str, str]:
     return fields
 
 
-class RateLimit(logging.Filter):
+class RateLimitFilter(logging.Filter):
     """Logs each event at most 20 times within 10 seconds, so that an outage does not flood the log.
 
     The next line of the event contains the number of dropped lines, and a metric counts them. The access log is not
