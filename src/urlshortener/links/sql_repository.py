@@ -391,7 +391,7 @@ class SqlLinkRepository:
     async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:
         selection = LinkFilter(tag=tag, space=space)
         for newest in (limit, None):  # if many links have the tag, a search in the newest links is faster
-            conditions = await self._conditions(selection, newest)
+            conditions = conditions_of(self._database, selection, self._now(), newest)
             statement = select(links.c.code).where(*conditions).limit(limit)
             rows = await self._database.read_slowly(partial(_all, statement=statement))
             if rows:
@@ -413,7 +413,8 @@ class SqlLinkRepository:
         has_few = has_filter and sort != CREATED and not selection.is_search and await self._has_few_matches(selection)
         rows: list[AnyRow] = []
         for newest in steps:
-            conditions = await self._conditions(selection, newest, after)
+            is_common = newest is None and await self._is_common(selection.text)
+            conditions = conditions_of(self._database, selection, self._now(), newest, after, is_common_text=is_common)
             query = conditions, sort, after, limit + 1  # one more, to detect another page
             rows = []
             for statement in [sorting_statement(*query)] if has_few else page_statements(*query):
@@ -431,20 +432,22 @@ class SqlLinkRepository:
         return await self.count(selection, _MAX_SORTED) < _MAX_SORTED
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
-        for newest in (_NEWEST_MATCHES, None) if selection.is_search and limit else (None,):
-            statement = count_statement(await self._conditions(selection, newest), limit)
-            (row,) = await self._database.read_slowly(partial(_all, statement=statement))
+        is_common = await self._is_common(selection.text)
+        needs_index = (selection.text and not is_common) or selection.tag or selection.domain
+        for newest in (_NEWEST_MATCHES, None) if needs_index and limit else (None,):
+            conditions = conditions_of(self._database, selection, self._now(), newest, is_common_text=is_common)
+            (row,) = await self._database.read_slowly(partial(_all, statement=count_statement(conditions, limit)))
             if row[0] == limit:
                 break
         return int(row[0])
 
-    async def _conditions(
-        self, selection: LinkFilter, newest: int | None, after: PageCursor | None = None
-    ) -> Sequence[ColumnElement[bool]]:
-        is_common = False
-        if newest is None and (statement := common_text_statement(self._database, selection.text)) is not None:
-            ((is_common,),) = await self._database.read_slowly(partial(_all, statement=statement))
-        return conditions_of(self._database, selection, self._now(), newest, after, is_common_text=is_common)
+    async def _is_common(self, text: str) -> bool:
+        """Whether so many links contain a text that reading them is faster than using the search index."""
+        statement = common_text_statement(self._database, text)
+        if statement is None:
+            return False
+        ((is_common,),) = await self._database.read_slowly(partial(_all, statement=statement))
+        return bool(is_common)
 
     async def clicks(self, codes: Collection[str]) -> Mapping[str, ClickTotal]:
         columns = link_clicks.c.code, link_clicks.c.clicks, link_clicks.c.last_click_at
