@@ -45,6 +45,21 @@ async def test_the_page_of_all_links_shows_those_with_the_most_clicks(campaign: 
     assert "All clicks that have reached the analytics service are counted." in text_of(page)
 
 
+async def test_among_many_links_a_link_enters_the_ranking_within_a_minute(
+    campaign: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    async def most_clicked() -> tuple[str, str]:
+        page = await campaign.get("/ui/clicks?period=today")
+        return re.findall(r'<a href="/ui/links/(\w+)">[^<]*</a></th><td>(\d+)', page.text)[0]
+
+    await stats.record([access_event(f"link{n}", 1000 + n, clock.at) for n in range(300)])
+    assert await most_clicked() == ("fox", "3")
+    await stats.record([access_event(code, 2000 + n, clock.at) for n, code in enumerate(["fox", *["new"] * 9])])
+    assert await most_clicked() == ("fox", "4")
+    clock.at += timedelta(minutes=1)
+    assert await most_clicked() == ("new", "9")
+
+
 async def test_clicks_on_a_group_of_links_can_be_filtered_and_downloaded(campaign: httpx.AsyncClient) -> None:
     for path, clicks_today in {"/ui/clicks": "6", "/ui/tags/spring%20sale": "3"}.items():
         page = await campaign.get(f"{path}?period=today&source=direct")

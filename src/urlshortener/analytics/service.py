@@ -44,6 +44,8 @@ from urlshortener.principal import FIRST_SPACE
 _DAY = timedelta(days=1)
 _DEFAULT_DAYS = 30
 _DEFAULT_PERIOD = {"hour": timedelta(hours=24), "day": timedelta(days=_DEFAULT_DAYS)}
+_MANY_LINKS = 200  # ranking fewer links is fast
+_RANKING_LIFETIME = timedelta(minutes=1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +88,16 @@ class Series:
     previous: Sequence[int] | None = None  # clicks in the previous period; None if not requested, or already deleted
 
 
+@dataclass(frozen=True, slots=True)
+class _Ranking:
+    """The most clicked links of a period."""
+
+    period: Period
+    limit: int
+    codes: Sequence[str]
+    read_at: datetime
+
+
 class AnalyticsService:
     """Reads how often links were followed.
 
@@ -113,6 +125,7 @@ class AnalyticsService:
         self._retention = retention
         self.zone = zone
         self._groups = LinkGroups(repository, archive, time.monotonic)
+        self._ranking: _Ranking | None = None
 
     # ---- spaces
 
@@ -244,11 +257,23 @@ class AnalyticsService:
         return await self._spaces.select(space, page), len(links)
 
     async def top_links(self, period: Period, limit: int) -> Mapping[str, int]:
-        """Return how often people followed the most clicked links of the first space, by code, most clicks first."""
-        codes, _ = await self.top_of_period(FIRST_SPACE, period, limit, 0)
-        stats = await self.period_stats_of(codes, period)
+        """Return how often people followed the most clicked links of the first space, by code, most clicks first.
+
+        The counts are current. If many links were followed, a link may enter the list up to a minute late.
+        """
+        stats = await self.period_stats_of(await self._top_codes(period, limit), period)
         clicks = {code: count for code, each in stats.items() if (count := each.access_count - each.bots)}
         return dict(Counter(clicks).most_common())
+
+    async def _top_codes(self, period: Period, limit: int) -> Sequence[str]:
+        """Keep the last large ranking, because an open page asks for it every few seconds."""
+        kept = self._ranking
+        if kept and (kept.period, kept.limit) == (period, limit) and self.now() < kept.read_at + _RANKING_LIFETIME:
+            return kept.codes
+        codes, total = await self.top_of_period(FIRST_SPACE, period, limit, 0)
+        if total > _MANY_LINKS:
+            self._ranking = _Ranking(period, limit, codes, self.now())
+        return codes
 
     async def breakdown(self, code: str | LinkGroup, period: Period) -> Breakdown:
         """Return the breakdown of the clicks on an existing link."""
