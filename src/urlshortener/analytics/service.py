@@ -89,9 +89,10 @@ class Series:
 class AnalyticsService:
     """Reads how often links were followed.
 
-    `resolve` returns None if no link has ever had the code. Days begin at midnight in `zone`. Methods that read a
-    period or a series also accept ALL_LINKS instead of a code. Those that accept a LinkGroup cannot read its clicks
-    before `first_single_day`. Every method raises StoreUnavailable if a database does not answer.
+    The `resolve` callback looks up a link by its code, and returns None if the link never existed or was purged. Days
+    begin at midnight in `zone`. Methods that read a period or a series also accept ALL_LINKS instead of a code. For a
+    LinkGroup, clicks are available only from `first_single_day` onwards. Every method raises StoreUnavailable if a
+    database does not answer.
     """
 
     def __init__(
@@ -171,8 +172,8 @@ class AnalyticsService:
     async def recent_clicks(self, codes: Collection[str], days: int) -> Mapping[str, Sequence[DayClicks]]:
         """Return the daily clicks of several links for recent days, by code. Links without clicks are left out.
 
-        There are fewer days if earlier ones have been merged into months. Clicks that were counted by versions without
-        day records are not included.
+        Days that have been merged into months are left out, so a list may have fewer than `days` entries. Clicks that
+        were counted by versions without day records are not included.
         """
         start = max(self.today - (days - 1) * _DAY, self._retention.first_single_day(self.today))
         first, last = day_number(start), day_number(self.today)
@@ -240,7 +241,7 @@ class AnalyticsService:
         clicks = sum_records(record for _, record in await self._records(in_space(TOP_LINKS, space), period))
         links = sorted((-count, key[1:]) for key, count in clicks.items() if key[0] == LINK)
         page = [code for _, code in links[offset : offset + limit]]
-        # Earlier versions ranked the links of all spaces in the record of the first one.
+        # Filter by space: earlier versions stored the links of every space in the first space's ranking.
         return await self._spaces.select(space, page), len(links)
 
     async def top_links(self, period: Period, limit: int) -> Mapping[str, int]:
@@ -274,7 +275,7 @@ class AnalyticsService:
     async def value_series(
         self, code: str | LinkGroup, dimension: str, value: str, period: Period, *, before: Period | None = None
     ) -> Series:
-        """Return the daily clicks by people with one value of a dimension, for example from one country.
+        """Return the daily clicks for one value of a dimension, such as one country. Bots are not counted.
 
         `before` is the period to compare with. Raises InvalidParameter if `period` begins before `first_single_day`.
         """

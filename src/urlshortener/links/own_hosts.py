@@ -21,8 +21,8 @@ _DEFAULT_PORTS = {"http": 80, "https": 443}
 class OwnHosts:
     """The hosts and ports of this service.
 
-    If short URLs have a domain and port 80 or 443, every port of this domain is considered part of the service. An IP
-    address, `localhost`, or a host with another port may also run other programs, such as a development server at
+    If the service is reached through a domain name on port 80 or 443, all ports of that domain are treated as its own.
+    An IP address, `localhost`, or a host with another port may also run other programs, such as a development server at
     `http://127.0.0.1:3000/`. For these, only the ports of the service itself count.
     """
 

@@ -14,7 +14,10 @@ class IgnoredHeader:
 
     @classmethod
     def look_for(cls, peer: str | None, request: bytes) -> None:
-        """Log the first forwarded header in a request, if there is one. The search is too slow for every redirect."""
+        """Log the first forwarded header in a request, if there is one.
+
+        Do not call this for every redirect: searching the headers is slow.
+        """
         found = None if cls.is_logged else _HEADER.search(request.partition(b"\r\n\r\n")[0])
         if found is None:
             return

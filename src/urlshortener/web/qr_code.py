@@ -18,7 +18,7 @@ FileType = Literal["svg", "png"]
 MEDIA_TYPES: dict[FileType, str] = {"svg": "image/svg+xml", "png": "image/png"}
 
 _TRANSPARENT = "transparent"
-_MIN_CONTRAST = 100  # minimum difference in brightness, of 255; for yellow on white, it is 29
+_MIN_CONTRAST = 100  # minimum brightness difference on a scale of 0 to 255; yellow and white differ by only 29
 
 
 @dataclass(frozen=True, slots=True)
