@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from itertools import count
 from pathlib import Path
 from random import Random
+from zoneinfo import ZoneInfo
 
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -15,13 +16,14 @@ from msgspec.structs import replace
 
 from tests.analytics.accesses import access
 from tests.local_servers.redis import Redis
-from urlshortener.analytics.access_record import Access, RetryDetection, day_number, to_microseconds
+from urlshortener.analytics.access_record import Access, AccessReader, RetryDetection, day_number, to_microseconds
 from urlshortener.analytics.day_record import ALL_LINKS, MAX_VALUES, TOP_LINKS, DayClicks, in_space, quarter_hours
+from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.redis.connection import RedisClient, RedisServer
 from urlshortener.analytics.redis.repository import RedisAnalytics
 from urlshortener.analytics.repository import AnalyticsRepository, LinkStats
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
-from urlshortener.events.event import EventId
+from urlshortener.events.event import AccessEvent, EventId
 
 RETENTION = timedelta(days=400)
 
@@ -513,6 +515,16 @@ async def test_an_event_that_is_more_than_eight_days_late_is_only_added_to_the_t
     await stats.clean_up(NOON + DAY)
     await record(stats, event(0, at=NOON - 10 * DAY), event(1))
     assert (await counted(stats), await clicks_by_quarter_hour(stats)) == (2, {quarter_hour(NOON): 1})
+
+
+@pytest.mark.parametrize("zone", ["Pacific/Pago_Pago", "UTC", "Asia/Tokyo"])
+async def test_the_earliest_and_the_latest_valid_time_are_counted_in_every_time_zone(
+    stats: AnalyticsRepository, zone: str
+) -> None:
+    reader = AccessReader(Locations(), ZoneInfo(zone))
+    times = (datetime(1970, 1, 1, tzinfo=UTC), NOON, datetime(2099, 12, 31, 23, 59, 59, tzinfo=UTC))
+    await record(stats, *(reader.read(AccessEvent(str(at), "cat", at, visitor="ann")) for at in times))
+    assert await counted(stats) == 3
 
 
 # ---- the list of links, sorted by clicks

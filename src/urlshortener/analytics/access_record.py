@@ -94,8 +94,11 @@ class AccessReader:
 
 @lru_cache(4096)
 def day_of(quarter_hour: int, zone: tzinfo) -> int:
-    """The number of the local day in which a quarter-hour begins. Both are numbered since 1970."""
-    return day_number(from_microseconds(quarter_hour * QUARTER_HOUR_US).astimezone(zone).date())
+    """The number of the local day in which a quarter-hour begins. Both are numbered since 1970.
+
+    It is never negative, because Redis would reject the whole batch. West of UTC, the time 0 is on a day in 1969.
+    """
+    return max(0, day_number(from_microseconds(quarter_hour * QUARTER_HOUR_US).astimezone(zone).date()))
 
 
 def day_number(day: date) -> int:
