@@ -6,6 +6,7 @@ from contextlib import closing
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import httpx
 import pytest
@@ -292,6 +293,30 @@ async def test_a_series_can_be_filtered_by_country(
     for wrong in ({"interval": "hour"}, {"source": "X"}, {"start": "2026-08-31"}):
         answer = await analytics.get("/api/v1/analytics/cat/series", params={**query, **wrong})
         assert problem(answer)[0] == 422
+
+
+@pytest.mark.parametrize(
+    ("start", "has_previous"), [("2026-10-13", True), ("2026-10-12", False), ("2026-09-02", False)]
+)
+async def test_a_filtered_series_has_a_previous_period_only_if_all_its_days_are_kept(
+    analytics: httpx.AsyncClient, start: str, has_previous: bool
+) -> None:
+    query = {"interval": "day", "country": "DE", "start": start, "previous": "true"}
+    answer = await analytics.get("/api/v1/analytics/summary/series", params=query)
+    assert {"previous" in item for item in answer.json()["items"]} == {has_previous}
+
+
+@pytest.mark.parametrize(("zone", "offset"), [("America/New_York", "-05:00"), ("Asia/Tokyo", "+09:00")])
+async def test_a_filtered_series_covers_the_days_in_the_time_zone_of_the_service(
+    stats: SqliteAnalytics, archive: DayArchive, clock: Clock, readiness: Readiness, zone: str, offset: str
+) -> None:
+    analytics = open_analytics(stats, archive, no_database, clock)
+    analytics.service.zone = ZoneInfo(zone)
+    async with client_for(analytics.app(readiness)) as client:
+        for time in ("", f"T00:00:00{offset}"):
+            query = {"interval": "day", "country": "DE", "start": f"2026-11-20{time}", "end": f"2026-11-21{time}"}
+            (item,) = (await client.get("/api/v1/analytics/summary/series", params=query)).json()["items"]
+            assert datetime.fromisoformat(item["at"]) == datetime(2026, 11, 20, tzinfo=ZoneInfo(zone))
 
 
 async def test_a_daily_series_includes_the_day_on_which_the_period_ends(

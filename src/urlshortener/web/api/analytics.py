@@ -204,7 +204,8 @@ async def _find_links(analytics: AnalyticsService, codes: Sequence[str], period:
 
 
 async def _find_series(analytics: AnalyticsService, code: str, query: SeriesQuery) -> Series:
-    zone = parse_zone(query.timezone)
+    requested_zone = parse_zone(query.timezone)
+    zone = analytics.zone if query.values else requested_zone  # values are only stored by day
     start = None if query.start is None else _parse_time(query.start, "start", zone)
     end = None if query.end is None else _parse_time(query.end, "end", zone)
     if not query.values:
@@ -215,7 +216,7 @@ async def _find_series(analytics: AnalyticsService, code: str, query: SeriesQuer
     if len(query.values) > 1 or query.interval != "day":
         raise InvalidParameter("Use only one filter, such as country=DE, and interval=day.", query.values[-1][0])
     period = analytics.period(*_days(start, end, zone))
-    before = analytics.period_before(period) if query.previous else None
+    before = Period(period.start - (period.end - period.start), period.start) if query.previous else None
     return Series.of("day", await analytics.value_series(code, *query.values[0], period, before=before))
 
 
