@@ -2,13 +2,16 @@
 
 import asyncio
 import re
-from datetime import timedelta
+from datetime import date, timedelta
 
 import httpx
 import pytest
 
-from tests.web.conftest import Clock, access_event
+from tests.web.conftest import RETENTION, Clock, access_event
 from tests.web.test_dashboard import figures, shorten, text_of
+from urlshortener.analytics.access_record import day_number
+from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.web.dashboard import clicks, group_pages
 
@@ -51,6 +54,25 @@ async def test_clicks_on_a_group_of_links_can_be_filtered_and_downloaded(campaig
         assert figures(page)["Clicks by people"] == clicks_today
         table = await campaign.get(f"{path}?period=today&csv=source")
         assert table.text.splitlines() == ["\ufeffsource,clicks", f"direct,{clicks_today}"]
+
+
+@pytest.mark.parametrize("path", ["/ui/links/cat", "/ui/clicks"])
+async def test_a_period_includes_the_clicks_that_are_too_old_for_the_graph(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, archive: DayArchive, clock: Clock, path: str
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await stats.record([access_event("cat", 1, clock.at)])
+    record = {"0Google": 5, "8c": 5, "948": 5}
+    await archive.save(day_number(date(2025, 3, 10)), {"cat": record, ALL_LINKS: record})
+    await archive.clean_up(clock.at.date(), RETENTION)
+    for last_day, expected in {"2025-03-31": "5", "2026-11-23": "6"}.items():
+        page = await browser.get(f"{path}?from=2025-03-01&to={last_day}")
+        assert figures(page)["Clicks by people"] == expected
+        assert f"2025-03-01 – {last_day}" in text_of(page)
+        assert "The graph has no clicks before" in text_of(page)
+        table = await browser.get(f"{path}?from=2025-03-01&to={last_day}&csv=clicks")
+        assert "2025-03-10" not in table.text, "a deleted count must not appear as 0"
+    assert "The graph has no clicks before" not in text_of(await browser.get(path))
 
 
 async def test_a_page_says_if_a_tag_has_too_many_links(

@@ -295,6 +295,11 @@ class AnalyticsService:
         """The first day whose record has not been merged into a month."""
         return self._retention.first_single_day(self.today)
 
+    @property
+    def first_series_day(self) -> date:
+        """The first day whose quarter-hours have not been deleted."""
+        return self.today - self._retention.quarter_hours
+
     async def _count_value(
         self, code: str | LinkGroup, dimension: str, value: str, period: Period
     ) -> Sequence[tuple[datetime, int]]:

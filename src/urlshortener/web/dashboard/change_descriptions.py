@@ -64,7 +64,7 @@ def _format(name: str, value: Any, zone: tzinfo) -> str:
 
 def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None) -> Mapping[str, int]:
     """Return when the target changed in the period of a graph, as text, and the number of the bar for each time."""
-    if clicks is None:
+    if clicks is None or not clicks.graph.buckets:
         return {}
     starts = [at for at, _ in clicks.graph.buckets]
     return {

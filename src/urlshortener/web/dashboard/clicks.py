@@ -123,10 +123,13 @@ class Clicks:
     breakdown: Breakdown
     top_links: Mapping[str, int]  # code -> clicks; empty for a single link
     attribution: Attribution | None
+    series_start: date | None  # set if the series lacks the first days of the period, because they have expired
 
     @property
     def total(self) -> int:
-        """The clicks in the graph."""
+        """The clicks in the graph, and those that are too old for it."""
+        if self.series_start:
+            return self.breakdown.total
         return sum(count for _, count in self.series.buckets)
 
     @property
@@ -146,7 +149,7 @@ class Clicks:
 
     @property
     def first_day(self) -> date:
-        return self.series.buckets[0][0].astimezone(self.zone).date()
+        return self.period.start if self.series_start else self.series.buckets[0][0].astimezone(self.zone).date()
 
     @property
     def last_day(self) -> date:
@@ -210,6 +213,7 @@ class ClicksReader:
             _nothing() if link is None else self._analytics.get(link),
             self._analytics.top_links(period, TOP_LINKS) if subject == ALL_LINKS else _nothing(),
         )
+        first_series_day = self._analytics.first_series_day
         return Clicks(
             stats,
             period,
@@ -220,6 +224,7 @@ class ClicksReader:
             breakdown,
             top_links or dict(islice(breakdown.links.items(), TOP_LINKS)),
             self._locations.attribution,
+            first_series_day if view.value is None and period.start < first_series_day else None,
         )
 
     def _periods(self, view: View, subject: str | LinkGroup) -> tuple[Period, Period | None]:
@@ -246,7 +251,10 @@ class ClicksReader:
         self, view: View, subject: str | LinkGroup, interval: Interval, period: Period, before: Period | None
     ) -> Series:
         if view.value is None:
-            return await self._analytics.people_series(subject, interval, period, before=before)
+            start = max(period.start, self._analytics.first_series_day)
+            if start >= period.end:
+                return Series([])
+            return await self._analytics.people_series(subject, interval, Period(start, period.end), before=before)
         start = max(period.start, self._analytics.first_single_day)
         if start >= period.end:
             raise InvalidParameter(_TOO_OLD, "from")
