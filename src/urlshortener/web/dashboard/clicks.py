@@ -123,14 +123,8 @@ class Clicks:
     breakdown: Breakdown
     top_links: Mapping[str, int]  # code -> clicks; empty for a single link
     attribution: Attribution | None
-    series_start: date | None  # set if the series lacks the first days of the period, because they have expired
-
-    @property
-    def total(self) -> int:
-        """The clicks in the graph, and those that are too old for it."""
-        if self.series_start:
-            return self.breakdown.total
-        return sum(count for _, count in self.series.buckets)
+    total: int  # the clicks in the series, and those that are too old for it
+    series_start: date | None  # set if the first days of the period are too old for the series
 
     @property
     def previous_total(self) -> int | None:
@@ -146,10 +140,6 @@ class Clicks:
     def bar_length(self) -> str:
         """What a bar of the graph stands for: `hour`, `day` or `month`."""
         return self.interval if self.graph is self.series else "month"
-
-    @property
-    def first_day(self) -> date:
-        return self.period.start if self.series_start else self.series.buckets[0][0].astimezone(self.zone).date()
 
     @property
     def last_day(self) -> date:
@@ -213,7 +203,8 @@ class ClicksReader:
             _nothing() if link is None else self._analytics.get(link),
             self._analytics.top_links(period, TOP_LINKS) if subject == ALL_LINKS else _nothing(),
         )
-        first_series_day = self._analytics.first_series_day
+        first_day = self._first_day_of_graph(view)
+        is_shortened = period.start < first_day
         return Clicks(
             stats,
             period,
@@ -224,8 +215,13 @@ class ClicksReader:
             breakdown,
             top_links or dict(islice(breakdown.links.items(), TOP_LINKS)),
             self._locations.attribution,
-            first_series_day if view.value is None and period.start < first_series_day else None,
+            _total_of(breakdown, view.value) if is_shortened else sum(count for _, count in series.buckets),
+            first_day if is_shortened else None,
         )
+
+    def _first_day_of_graph(self, view: View) -> date:
+        """Earlier clicks are only kept as sums."""
+        return self._analytics.first_series_day if view.value is None else self._analytics.first_single_day
 
     def _periods(self, view: View, subject: str | LinkGroup) -> tuple[Period, Period | None]:
         """The period of a view, and the one to compare it with."""
@@ -250,17 +246,13 @@ class ClicksReader:
     async def _read_series(
         self, view: View, subject: str | LinkGroup, interval: Interval, period: Period, before: Period | None
     ) -> Series:
+        period = Period(max(period.start, self._first_day_of_graph(view)), period.end)
+        if period.start >= period.end:
+            return Series([])
         if view.value is None:
-            start = max(period.start, self._analytics.first_series_day)
-            if start >= period.end:
-                return Series([])
-            return await self._analytics.people_series(subject, interval, Period(start, period.end), before=before)
-        start = max(period.start, self._analytics.first_single_day)
-        if start >= period.end:
-            raise InvalidParameter(_TOO_OLD, "from")
+            return await self._analytics.people_series(subject, interval, period, before=before)
         # Clicks with a value are only stored by day, so a day that has not ended cannot be compared.
         has_ended = period.end <= self._analytics.today
-        period = Period(start, period.end)
         return await self._analytics.value_series(subject, *view.value, period, before=before if has_ended else None)
 
     async def download(self, view: View, subject: str | LinkGroup, name: str, content: str) -> Response:
@@ -283,6 +275,14 @@ class ClicksReader:
         return Response(
             _BYTE_ORDER_MARK + to_csv({"items": rows}, [content, "clicks"]), headers=headers, media_type="text/csv"
         )
+
+
+def _total_of(breakdown: Breakdown, selected: tuple[str, str] | None) -> int:
+    """Return the clicks by people: all of them, or those with the selected value of a dimension."""
+    if selected is None:
+        return breakdown.total
+    dimension, value = selected
+    return {**breakdown.clicks[dimension], "other": breakdown.other[dimension]}.get(value, 0)
 
 
 def _by_month(series: Series, zone: tzinfo) -> Series:
