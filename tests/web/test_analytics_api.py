@@ -15,6 +15,7 @@ from tests.web.conftest import RETENTION, Clock, access_event, client_for, open_
 from tests.web.test_links_api import created, problem
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.server.readiness import Readiness
@@ -436,6 +437,19 @@ async def test_a_count_is_explained_without_the_database_of_counts(
     for path in ("/ui/links/cat", "/ui/clicks"):
         assert "why=1" in (await browser.get(path)).text
         assert "The database of counts is unavailable." in (await browser.get(f"{path}?why=1")).text
+
+
+async def test_an_explanation_does_not_blame_the_broker_if_counts_can_be_read_but_not_written(
+    stats: SqliteAnalytics, archive: DayArchive, clock: Clock
+) -> None:
+    async def unknown() -> None:
+        """The consumer disconnects from the broker while it cannot count."""
+
+    service = open_analytics(stats, archive, no_database, clock).service
+    stores = {"events": "unavailable", "stats": "unavailable"}
+    explainer = CountExplainer(service, stats, no_database, waiting=unknown, stores=lambda: stores, now=clock)
+    notes = " ".join(await explainer.describe(None))
+    assert ("will be counted when the database of counts is back" in notes, "broker" in notes) == (True, False)
 
 
 async def test_only_days_with_clicks_that_have_no_source_are_incomplete(

@@ -166,15 +166,15 @@ async def count_waiting(repository: AnalyticsRepository) -> int:
 def _notes(counts: _Counts, stores: Mapping[str, str], about_link: Sequence[str] = ()) -> Sequence[str]:
     return [
         *(_STORE_FAILURES.get(name, f"{name}: {state}") for name, state in stores.items() if state == _UNAVAILABLE),
-        *_describe_delay(counts.waiting, counts.missing),
+        *_describe_delay(counts.waiting, counts.missing, stores),
         *_describe_bots(counts.link),
         *about_link,
         _NOT_COUNTED,
     ]
 
 
-def _describe_delay(waiting: int | None, missing: int | None) -> Sequence[str]:
-    if missing is None:
+def _describe_delay(waiting: int | None, missing: int | None, stores: Mapping[str, str]) -> Sequence[str]:
+    if missing is None or stores.get("events") == "unknown":
         return [Message("New clicks are stored, and will be counted when the database of counts is back.")]
     notes = []
     if waiting is None:
