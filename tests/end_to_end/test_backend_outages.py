@@ -18,11 +18,12 @@ import httpx
 import pytest
 
 from tests.conftest import installed
-from tests.end_to_end.client import create_link, wait_for_counts
-from tests.end_to_end.systems import WITH_KEY, System, two_services
+from tests.end_to_end.client import access_count, create_link, follow_links, wait_for_counts
+from tests.end_to_end.systems import WITH_KEY, System, all_in_one, two_services
 from tests.local_servers.postgresql import Postgresql
 from tests.local_servers.rabbitmq import Rabbitmq
 from tests.local_servers.redis import Redis
+from tests.local_servers.waiting import wait_until
 from urlshortener.database.postgresql import WRITE_SECONDS
 
 _REDIRECTS_A_SECOND = 200
@@ -210,6 +211,25 @@ async def test_a_create_is_completed_after_the_client_has_disconnected(servers: 
         finally:
             await asyncio.to_thread(postgresql.resume)
         await _wait_until_found(client, "cancelled")
+
+
+def test_a_process_starts_with_a_full_redis_and_deletes_breakdowns(own_redis: Redis) -> None:
+    settings = {"STATS_URL": f"redis://{own_redis.host}:{own_redis.port}/0", "STATS_PASSWORD": own_redis.password}
+    with contextlib.closing(all_in_one(settings)) as system:
+        system.start()
+        code = create_link(system)
+        follow_links(system, [code])
+        wait_until(lambda: access_count(system, code) == 1, "the click is counted", within_seconds=20)
+        system.analytics_process.stop()
+        own_redis.ask("CONFIG", "SET", "maxmemory", "1")
+        system.start()
+        url = f"{system.analytics}/api/v1/analytics/{code}/breakdown?by=source"
+        wait_until(
+            lambda: httpx.get(url, headers=WITH_KEY).json().get("incomplete_days"),
+            "the breakdown is deleted",
+            within_seconds=20,
+        )
+        assert access_count(system, code) == 1
 
 
 async def _create(client: httpx.AsyncClient, code: str) -> httpx.Response:

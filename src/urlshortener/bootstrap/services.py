@@ -14,6 +14,7 @@ from urlshortener.analytics import maintenance
 from urlshortener.analytics.access_record import AccessReader
 from urlshortener.analytics.consumer import AccessConsumer
 from urlshortener.analytics.day_archive import DayArchive, Retention
+from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.delayed_clicks import DelayedClicks
 from urlshortener.analytics.explanation import CountExplainer, count_waiting
 from urlshortener.analytics.link_clicks import LinkClicks
@@ -182,7 +183,8 @@ class Services:
             await warn_about_unused_links(self._settings, stores.links)
             if stores.analytics is not None:
                 stack.push_async_callback(stores.analytics.close)
-                await _wait_for("stats", stores.analytics.ping)
+                # A read, because a full Redis refuses writes until the background tasks have freed memory.
+                await _wait_for("stats", partial(stores.analytics.get, ALL_LINKS))
             tasks = [asyncio.create_task(run(), name=name) for name, run in self._background.items()]
             if stores.spool is not None:
                 stack.callback(stores.spool.close)
@@ -227,15 +229,17 @@ def _retention(settings: Settings) -> Retention:
     )
 
 
-async def _wait_for(name: str, ping: Callable[[], Awaitable[None]]) -> None:
+async def _wait_for(name: str, ping: Callable[[], Awaitable[object]]) -> None:
     """Wait until a store is available."""
     backoff = Backoff(_FIRST_DELAY_SECONDS, _MAX_DELAY_SECONDS)
     while True:
         try:
-            return await ping()
+            await ping()
         except Unavailable as error:
             LOG.warning("waiting", extra={"back_end": name, "detail": error.detail})
             await asyncio.sleep(backoff.next_seconds())
+        else:
+            return
 
 
 async def _flush(spool: Spool) -> None:
