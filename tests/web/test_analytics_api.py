@@ -6,6 +6,7 @@ from contextlib import closing
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import httpx
 import pytest
@@ -14,6 +15,7 @@ from tests.web.conftest import RETENTION, Clock, access_event, client_for, open_
 from tests.web.test_links_api import created, problem
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.server.readiness import Readiness
@@ -294,6 +296,30 @@ async def test_a_series_can_be_filtered_by_country(
         assert problem(answer)[0] == 422
 
 
+@pytest.mark.parametrize(
+    ("start", "has_previous"), [("2026-10-13", True), ("2026-10-12", False), ("2026-09-02", False)]
+)
+async def test_a_filtered_series_has_a_previous_period_only_if_all_its_days_are_kept(
+    analytics: httpx.AsyncClient, start: str, has_previous: bool
+) -> None:
+    query = {"interval": "day", "country": "DE", "start": start, "previous": "true"}
+    answer = await analytics.get("/api/v1/analytics/summary/series", params=query)
+    assert {"previous" in item for item in answer.json()["items"]} == {has_previous}
+
+
+@pytest.mark.parametrize(("zone", "offset"), [("America/New_York", "-05:00"), ("Asia/Tokyo", "+09:00")])
+async def test_a_filtered_series_covers_the_days_in_the_time_zone_of_the_service(
+    stats: SqliteAnalytics, archive: DayArchive, clock: Clock, readiness: Readiness, zone: str, offset: str
+) -> None:
+    analytics = open_analytics(stats, archive, no_database, clock)
+    analytics.service.zone = ZoneInfo(zone)
+    async with client_for(analytics.app(readiness)) as client:
+        for time in ("", f"T00:00:00{offset}"):
+            query = {"interval": "day", "country": "DE", "start": f"2026-11-20{time}", "end": f"2026-11-21{time}"}
+            (item,) = (await client.get("/api/v1/analytics/summary/series", params=query)).json()["items"]
+            assert datetime.fromisoformat(item["at"]) == datetime(2026, 11, 20, tzinfo=ZoneInfo(zone))
+
+
 async def test_a_daily_series_includes_the_day_on_which_the_period_ends(
     analytics: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
 ) -> None:
@@ -411,6 +437,19 @@ async def test_a_count_is_explained_without_the_database_of_counts(
     for path in ("/ui/links/cat", "/ui/clicks"):
         assert "why=1" in (await browser.get(path)).text
         assert "The database of counts is unavailable." in (await browser.get(f"{path}?why=1")).text
+
+
+async def test_an_explanation_does_not_blame_the_broker_if_counts_can_be_read_but_not_written(
+    stats: SqliteAnalytics, archive: DayArchive, clock: Clock
+) -> None:
+    async def unknown() -> None:
+        """The consumer disconnects from the broker while it cannot count."""
+
+    service = open_analytics(stats, archive, no_database, clock).service
+    stores = {"events": "unavailable", "stats": "unavailable"}
+    explainer = CountExplainer(service, stats, no_database, waiting=unknown, stores=lambda: stores, now=clock)
+    notes = " ".join(await explainer.describe(None))
+    assert ("will be counted when the database of counts is back" in notes, "broker" in notes) == (True, False)
 
 
 async def test_only_days_with_clicks_that_have_no_source_are_incomplete(

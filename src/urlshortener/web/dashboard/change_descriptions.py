@@ -64,7 +64,7 @@ def _format(name: str, value: Any, zone: tzinfo) -> str:
 
 def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None) -> Mapping[str, int]:
     """Return the target changes in the period of a graph. Each formatted time maps to the index of its bar."""
-    if clicks is None:
+    if clicks is None or not clicks.graph.buckets:
         return {}
     starts = [at for at, _ in clicks.graph.buckets]
     return {
