@@ -112,11 +112,27 @@ async def test_people_choose_how_unknown_columns_are_used(browser: httpx.AsyncCl
     assert "Budget not used" in text_of(page)
     assert ("tags", "Spring") in _Form(page.text).fields
     assert ("title", "") in _Form(page.text).fields
-    [source] = re.findall(r'<textarea name="table" hidden>\s*([^<]*)', page.text)
     [position] = re.findall(r'<label for="column-(\d)">Titel<', page.text)
-    page = await send(browser, [("table", html.unescape(source)), (f"column-{position}", "title")])
+    page = await send(browser, [*corrected(page, "Spring", "Summer"), (f"column-{position}", "title")], check="yes")
+    assert ("tags", "Summer") in _Form(page.text).fields
     assert ("title", "Sale") in _Form(page.text).fields
     assert re.findall(r'<label for="column-\d">(\w+)<', page.text) == ["Budget"]
+
+
+async def test_chosen_columns_are_used_when_the_links_are_created(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, 'url,tags,Store,Channel,City\nhttps://example.com/,sale,"A, ""B""",poster,Bonn')
+    choices = [("column-0", "title"), ("column-1", "utm_medium"), ("column-2", "tags")]
+    created = await send(browser, [*_Form(page.text).fields, *choices])
+    exported = await browser.get(created.headers["Location"] + "?csv")
+    assert 'https://example.com/?utm_medium=poster,"A, ""B""",,"bonn,sale"' in exported.text
+
+
+async def test_unknown_columns_are_kept_while_errors_are_corrected(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,Store\nhttps://example.com/,Bonn\nno address,Ulm")
+    rest = await send(browser, _Form(page.text).fields, valid="yes")
+    assert "no address\t\t\t\tUlm" in (await send(browser, _Form(rest.text).fields, back="yes")).text
+    chosen = await send(browser, [*_Form(rest.text).fields, ("column-0", "title")])
+    assert ("title", "Ulm") in _Form(chosen.text).fields
 
 
 @pytest.mark.parametrize(
@@ -201,14 +217,16 @@ async def test_incomplete_forms_are_refused(browser: httpx.AsyncClient, links: L
     id_ = ("id", "0123456789abcdef")
     for fields in ([id_], [id_, ("url", "https://example.com/"), ("code", ""), ("code", "")], [id_, ("url", "")]):
         assert (await send(browser, fields)).status_code == 422
+    for column in ("", "Store", "Store,a,b", "Store\na"):
+        assert (await send(browser, [id_, ("url", "https://example.com/"), ("unused", column)])).status_code == 422
     assert (await browser.post("/ui/import", data={"table": TABLE})).status_code == 422
 
 
 async def test_campaign_columns_are_added_to_the_url(browser: httpx.AsyncClient) -> None:
     table = "url,UTM Source,Campaign,Tags\nhttps://example.com/a,poster,spring,print\n"
     checked = await check(browser, table)
-    assert re.findall('<select id="(column-.)"', checked.text) == ["column-2"]
-    chosen = await send(browser, [("table", table), ("column-2", "utm_campaign")])
+    assert re.findall(r'<label for="column-\d">(\w+)<', checked.text) == ["Campaign"]
+    chosen = await send(browser, [*_Form(checked.text).fields, ("column-0", "utm_campaign")], check="yes")
     fields = dict(_Form(chosen.text).fields)
     assert fields["url"] == "https://example.com/a?utm_source=poster&utm_campaign=spring"
     assert fields["tags"] == "print"

@@ -1,13 +1,13 @@
 """A table of new links, as people paste it from a spreadsheet and correct it on the page."""
 
+import csv
 import dataclasses
 import io
 import itertools
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import tzinfo
-from types import MappingProxyType
 
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.service import NewLink
@@ -46,16 +46,12 @@ class LinkTable:
 
     columns: Sequence[str]  # names in COLUMNS
     rows: Sequence[Sequence[str]]
-    unused: Mapping[int, str] = field(default_factory=dict)  # the names of unknown columns, by their position
-    source: str = ""  # the whole table as CSV, if it has unknown columns
+    unused: Sequence[Sequence[str]] = ()  # unknown columns: the name, followed by a cell for each row
     warnings: Sequence[str] = ()
 
     @classmethod
-    def read(cls, content: bytes, chosen: Mapping[int, str] = MappingProxyType({})) -> "LinkTable":
-        """Read a CSV file or cells that were copied from a spreadsheet. Raises InvalidBody.
-
-        `chosen` maps the positions of columns to the fields that people have chosen for them.
-        """
+    def read(cls, content: bytes) -> "LinkTable":
+        """Read a CSV file or cells that were copied from a spreadsheet. Raises InvalidBody."""
         if content.startswith(_ZIP_FILE):
             raise InvalidBody(
                 Message("This is not a CSV file. Copy the cells and paste them here, or save the table as CSV.")
@@ -66,42 +62,79 @@ class LinkTable:
             raise InvalidBody(Message("There are no rows below the names of the columns."))
         if len(rows) > MAX_ROWS:
             raise InvalidBody(Message("The table has more than %(max)s links. %(advice)s", max=MAX_ROWS, advice=ADVICE))
-        names = [chosen.get(place) or name for place, name in enumerate(_with_url(table.names, rows))]
+        names = _with_url(table.names, rows)
         unknown = {*unknown_columns(names), *redundant_columns(names)}
         fields = match_columns(["" if name in unknown else name for name in names])
         values = [_values(fields, names, row) for row in rows]
         columns = [name for name in COLUMNS if name in _ALWAYS_SHOWN or any(each.get(name) for each in values)]
         cells = [[each.get(name, "") for name in columns] for each in values]
-        unused = {place: name for place, name in enumerate(names) if name in unknown and not _parameter(name)}
-        source = format_rows([names, *(row.cells for row in rows)]) if unused else ""
-        return cls(columns, cells, unused, source, list(_without_name(names, rows)))
+        all_columns = itertools.zip_longest(names, *(row.cells for row in rows), fillvalue="")
+        unused = [column for column in all_columns if column[0] in unknown and not _parameter(column[0])]
+        return cls(columns, cells, unused, list(_without_name(names, rows)))
 
     @classmethod
     def from_form(cls, fields: Iterable[tuple[str, str]]) -> "LinkTable":
-        """Read the fields of the table on the page. Raises InvalidBody."""
-        cells = defaultdict(list)
+        """Read the fields of the table on the page, and use unknown columns as chosen there. Raises InvalidBody."""
+        form = defaultdict(list)
         for name, text in fields:
-            if name in COLUMNS:
-                cells[name].append(text.strip())
-        if "url" not in cells or len({len(column) for column in cells.values()}) > 1 or len(cells["url"]) > MAX_ROWS:
+            form[name].append(text.strip())
+        cells = {name: form[name] for name in COLUMNS if name in form}
+        unknown = [_read_column(text) for text in form["unused"]]
+        lengths = {*map(len, cells.values()), *(len(column) - 1 for column in unknown)}
+        if "url" not in cells or len(lengths) > 1 or len(cells["url"]) > MAX_ROWS:
             raise InvalidBody(Message("The form is not complete."))
         if not any(itertools.chain(*cells.values())):
             raise InvalidBody(Message("The table is empty."))
-        return cls(list(cells), list(zip(*cells.values(), strict=True)))
+        unused = []
+        for place, column in enumerate(unknown):
+            choice = "".join(form[f"column-{place}"])
+            if choice in CHOICES:
+                _use_column(cells, choice, column[1:])
+            else:
+                unused.append(column)
+        return cls(list(cells), list(zip(*cells.values(), strict=True)), unused)
 
     @property
     def text(self) -> str:
         """The table as cells that were copied from a spreadsheet."""
-        return format_rows([self.columns, *self.rows], "\t")
+        rows = enumerate([self.columns, *self.rows])
+        return format_rows(([*row, *(column[place] for column in self.unused)] for place, row in rows), "\t")
+
+    @property
+    def unused_fields(self) -> Sequence[tuple[str, str]]:
+        """The name of each unknown column, and the value of the form field that contains the column."""
+        return [(column[0], format_rows([column]).strip()) for column in self.unused]
 
     def only(self, positions: Collection[int]) -> "LinkTable":
         """Return a table with only these rows."""
-        return LinkTable(self.columns, [self.rows[position] for position in sorted(positions)])
+        kept = sorted(positions)
+        unused = [[name, *(cells[position] for position in kept)] for name, *cells in self.unused]
+        return LinkTable(self.columns, [self.rows[position] for position in kept], unused)
 
     def links(self, zone: tzinfo) -> Mapping[int, NewLink | InvalidRequest]:
         """Return the link or the error of each row that is not empty, by its position."""
         found = read_links(format_rows([self.columns, *self.rows]), zone)
         return {row.number - 2: _with_schemes(row.link) for row in found}
+
+
+def _read_column(text: str) -> Sequence[str]:
+    """Return the cells in a value of `LinkTable.unused_fields`, or none if the value is not valid."""
+    try:
+        return next(csv.reader([text]))
+    except csv.Error:
+        return []
+
+
+def _use_column(cells: dict[str, list[str]], choice: str, column: Sequence[str]) -> None:
+    """Add a column to `cells` as one of CHOICES. Tags are added to the existing ones; other values replace them."""
+    name = "url" if choice in PARAMETERS else choice
+    pairs = itertools.zip_longest(cells.get(name, []), column, fillvalue="")
+    if choice in PARAMETERS:
+        cells[name] = [url and add_parameters(url, {choice: value}) for url, value in pairs]
+    elif choice == "tags":
+        cells[name] = [", ".join(filter(None, pair)) for pair in pairs]
+    else:
+        cells[name] = [new or old for old, new in pairs]
 
 
 def _parameter(name: str) -> str:

@@ -29,7 +29,6 @@ _MAX_TABLE_BYTES = 2 * 1024 * 1024
 _MAX_BYTES = 2 * _MAX_TABLE_BYTES  # the form that the page sends back is larger than the table
 _TOO_LARGE = Message("The table is larger than 2 MiB. %(advice)s", advice=ADVICE)
 _SHOWN_ROWS = 100
-_COLUMN = re.compile("column-[0-9]{1,4}")
 _ID = re.compile("[0-9a-f]{16}")
 
 
@@ -63,7 +62,7 @@ class ImportPages:
         if len(content) > _MAX_TABLE_BYTES:
             return _form(error=_TOO_LARGE)
         try:
-            table = await asyncio.to_thread(LinkTable.read, content, _chosen_columns(texts))
+            table = await asyncio.to_thread(LinkTable.read, content)
             errors = await self._check(request, principal, table)
         except InvalidRequest as error:
             return _form(_decode(texts.get("table", b"")), error.message)
@@ -86,10 +85,12 @@ class ImportPages:
     async def _submit_checked(
         self, request: Request, principal: Principal, fields: Sequence[tuple[str, bytes]], texts: Mapping[str, bytes]
     ) -> Response:
-        """Create the links of a table that was checked, or return to its text."""
+        """Create the links of a table that was checked, check it again, or return to its text."""
         table = LinkTable.from_form((name, _decode(content)) for name, content in fields)
         if "back" in texts:
             return _form(table.text)
+        if "check" in texts:
+            return await _table_page(table, _decode(texts["id"]), await self._check(request, principal, table))
         return await self._create(request, principal, table, _decode(texts["id"]), "valid" in texts)
 
     async def _create(
@@ -178,12 +179,6 @@ def _messages(error: InvalidRequest, columns: Sequence[str]) -> Mapping[str, str
         return {"url": Message("A link was already created from this row. Change it in the list of links.")}
     ((field, message),) = error_messages(error).items()
     return {field if field in columns else "url": message}
-
-
-def _chosen_columns(fields: Mapping[str, bytes]) -> Mapping[int, str]:
-    """Return the fields that people have chosen for unknown columns, by the position of the column."""
-    chosen = {name: _decode(content) for name, content in fields.items() if _COLUMN.fullmatch(name)}
-    return {int(name.removeprefix("column-")): field for name, field in chosen.items() if field in CHOICES}
 
 
 def _key_prefix(id_: str) -> str:
