@@ -152,7 +152,7 @@ async def test_a_link_is_found_in_any_case(store: SqlLinkRepository) -> None:
 
 async def test_a_new_code_must_not_differ_from_another_only_in_case(connections: Database) -> None:
     async with opened(SqlLinkRepository(connections, random_code=codes_in_order("fox"))) as store:
-        first, taken, drawn = await store.add_many([draft("Cat"), draft("cat"), draft("caT", code_was_chosen=False)])
+        first, taken, drawn = await store.add_many([draft("cat"), draft("Cat"), draft("caT", code_was_chosen=False)])
         assert isinstance(first, Link)
         assert isinstance(taken, CodeTaken)
         assert isinstance(drawn, Link) and drawn.code == "fox"

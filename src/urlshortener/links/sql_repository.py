@@ -509,7 +509,7 @@ def _without_duplicates(waiting: Mapping[int, Draft]) -> dict[int, Draft]:
     seen: set[object] = set()
     first = {}
     for position, draft in waiting.items():
-        identities: set[object] = {draft.id, draft.code}
+        identities: set[object] = {draft.id, fold_case(draft.code)}
         if draft.key is not None:
             identities.add((draft.space, draft.key))
         if seen.isdisjoint(identities):
