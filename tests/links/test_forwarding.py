@@ -48,6 +48,9 @@ def test_the_parameters_of_the_target_take_precedence(target: bytes, query: byte
         (b"https://a.example/docs", b"/%2e%2E/%2e/x", b"https://a.example/docs/x"),
         (b"https://a.example/docs", b"//evil.example/x", b"https://a.example/docs//evil.example/x"),
         (b"https://a.example", b"/\\evil.example", b"https://a.example//evil.example"),
+        (b"app://open", b"/x", b"app://open/x"),
+        (b"app://", b"//evil.example/x", b"app://"),
+        (b"mailto:a@a.example", b"/,b@evil.example", b"mailto:a@a.example"),
         (b"https://a.example/docs", "/größe/a b".encode(), b"https://a.example/docs/gr%C3%B6%C3%9Fe/a%20b"),
     ],
 )

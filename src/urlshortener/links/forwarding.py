@@ -4,6 +4,7 @@ All values are bytes, because they are copied into the Location header. If the r
 be, the target is returned unchanged.
 """
 
+import re
 from urllib.parse import quote_from_bytes, unquote_to_bytes
 
 import ada_url
@@ -15,6 +16,7 @@ QR_PARAMETER = b"qr"
 
 # All printable ASCII characters except those that browsers escape in queries: space, " # ' < and >.
 _SAFE_IN_QUERY = "!$%&()*+,-./:;=?@[\\]^_`{|}~"
+_HAS_HOST = re.compile(rb"[^:]+://[^/?#]")
 
 
 def without_qr_parameter(query: bytes) -> tuple[bytes, bool]:
@@ -45,7 +47,12 @@ def merge_query(target: bytes, query: bytes) -> bytes:
 
 
 def append_path(target: bytes, path: bytes) -> bytes:
-    """Add an absolute path to the path of the target. Dot segments cannot lead out of the target's path."""
+    """Add an absolute path to the path of the target. Dot segments cannot lead out of the target's path.
+
+    A target without a host is not changed, because the visitor could choose the host, or add a recipient to `mailto:`.
+    """
+    if not _HAS_HOST.match(target):
+        return target
     end = min((place for mark in b"?#" if (place := target.find(mark)) >= 0), default=len(target))
     resolved = ada_url.URL("http://host" + path.decode("utf-8", "replace")).pathname.encode()
     return _unless_too_long(target[:end].rstrip(b"/") + resolved + target[end:], target)
