@@ -207,3 +207,7 @@ _UNSAFE = ["javascript:x", "JavaScript:x", "data:text/html,x", "vbscript:x", "ht
 )
 def test_an_unsafe_stored_target_is_never_sent(text: str) -> None:
     assert not is_safe_location(text)
+
+
+def test_spaces_in_a_telephone_number_are_escaped() -> None:
+    assert normalise_url("tel:+1 202 555", {"tel"}) == "tel:+1%20202%20555"

@@ -60,6 +60,8 @@ def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
         raise _missing_scheme(schemes)
     if scheme in DEFAULT_SCHEMES:
         _check_host(href)
+    else:  # the parser keeps the spaces in a URL such as `tel:+1 202 555`
+        href = href.replace(" ", "%20")
     if len(href) > MAX_TARGET_BYTES:
         raise InvalidUrl(Message("The URL is longer than %(max)s bytes after escaping.", max=MAX_TARGET_BYTES))
     if not is_safe_location(href):
