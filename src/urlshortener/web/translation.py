@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import ContextVar
-from datetime import date, datetime, tzinfo
+from datetime import date, datetime, time, timedelta, tzinfo
 from functools import cache, lru_cache
 from gettext import GNUTranslations, NullTranslations
 from importlib import resources
@@ -103,6 +103,12 @@ def local_time(at: datetime, zone: tzinfo, pattern: str = _DATE_AND_TIME) -> str
     return format_date(at.astimezone(zone), pattern)
 
 
+def local_end(at: datetime, zone: tzinfo) -> str:
+    """Format the end of a period. At midnight, this is its last day, as people have entered it."""
+    local = at.astimezone(zone)
+    return format_date(local.date() - timedelta(days=1)) if local.time() == time() else local_time(at, zone)
+
+
 def local_date(at: datetime, zone: tzinfo) -> str:
     """Format the day of a time in this time zone."""
     return _format_day(at.astimezone(zone).date(), _LANGUAGE.get())
@@ -153,6 +159,7 @@ def load_templates(package: str) -> Environment:
         "translate": translate,
         "date": format_date,
         "local_date": local_date,
+        "local_end": local_end,
         "local_time": local_time,
     }
     return templates
