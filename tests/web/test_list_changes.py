@@ -156,3 +156,19 @@ async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded
     with zipfile.ZipFile(io.BytesIO((await browser.get(unescape(zip_url))).content)) as file:
         assert sorted(file.namelist()) == [f"cat{number}.png" for number in range(5)]
         assert read_png(file.read("cat3.png")).text == "http://s.example/cat3?qr"
+
+
+@pytest.mark.parametrize("path", ["/ui/qr-codes", "/ui/links/dog"])
+async def test_pages_warn_of_qr_codes_that_only_work_on_this_computer(browser: httpx.AsyncClient, path: str) -> None:
+    for host, warns in (("127.0.0.1:8080", True), ("LOCALHOST", True), ("[::1]:8080", True), ("s.example", False)):
+        page = await browser.get(path, headers={"Host": host})
+        assert ("Phones cannot open these QR codes" in page.text) is warns
+
+
+async def test_the_size_and_the_colours_of_a_qr_code_can_be_chosen(browser: httpx.AsyncClient) -> None:
+    style = {"color": "#112233", "background": "#ffffee", "size": "300", "margin": "2", "error_correction": "H"}
+    image = await browser.get("/ui/qr/dog.svg", params=style)
+    assert image.headers["Content-Disposition"] == 'attachment; filename="dog.svg"'
+    assert all(text in image.text for text in ("#112233", "#ffffee", 'width="300"'))
+    for wrong in ({"size": "99999"}, {"error_correction": "X"}, {"color": "#ffff00"}):
+        assert (await browser.get("/ui/qr/dog.png", params=wrong)).status_code == 422

@@ -56,6 +56,14 @@ def own_hosts(origins: tuple[str, ...], ports: tuple[int, ...]) -> OwnHosts:
     return OwnHosts(origins, ports)
 
 
+def is_loopback(origin: str) -> bool:
+    """Return whether URLs with this scheme and host only work on the machine that opens them."""
+    try:
+        return _host_and_port(f"{origin.lower()}/")[0] == _LOOPBACK
+    except ValueError:
+        return False
+
+
 def _host_and_port(url: str) -> tuple[str, int]:
     """Return the host and port of a normalised URL. Different spellings of a host give the same result."""
     parts = _START.match(url)

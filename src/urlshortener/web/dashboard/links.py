@@ -35,7 +35,13 @@ from urlshortener.web.dashboard.link_form import (
 )
 from urlshortener.web.dashboard.list_view import PERIODS as LIST_PERIODS
 from urlshortener.web.dashboard.list_view import SORTS, STATES, ListView
-from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, QR_CODES_ON_A_PAGE, qr_codes_page, show_qr_codes
+from urlshortener.web.dashboard.qr_codes import (
+    MAX_QR_CODES,
+    QR_CODES_ON_A_PAGE,
+    qr_codes_page,
+    read_style,
+    show_qr_codes,
+)
 from urlshortener.web.dashboard.render import (
     is_partial,
     is_scripted,
@@ -158,7 +164,12 @@ class LinkPages:
         if file_type not in MEDIA_TYPES:
             raise NotFound(Message("There is no such image."))
         link = await self._links.get(principal, request.path_params["code"])
-        return qr_code(self._public_url.of(request.scope), link.code, file_type)
+        response = qr_code(self._public_url.of(request.scope), link.code, file_type, read_style(request))
+        if request.query_params:  # unlike a link, a form cannot ask for a download
+            response.headers["Content-Disposition"] = response.headers["Content-Disposition"].replace(
+                "inline", "attachment", 1
+            )
+        return response
 
     async def _list_page(
         self,

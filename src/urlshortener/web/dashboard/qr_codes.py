@@ -7,17 +7,29 @@ import zipfile
 from collections.abc import Sequence
 from urllib.parse import urlencode
 
+from pydantic import TypeAdapter, ValidationError
 from starlette.requests import Request
 from starlette.responses import Response
 
+from urlshortener.errors import InvalidParameter
 from urlshortener.links.link import Link
+from urlshortener.messages import Message
 from urlshortener.web.dashboard.render import page_start, render
 from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 
 MAX_QR_CODES = 1_000
 QR_CODES_ON_A_PAGE = 40
 _STYLE = QrCodeStyle(size=1024)
+_STYLES = TypeAdapter(QrCodeStyle)
 _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")
+
+
+def read_style(request: Request) -> QrCodeStyle:
+    """Return the appearance in the query, which has the same parameters as in the API. Raises InvalidParameter."""
+    try:
+        return _STYLES.validate_python(dict(request.query_params))
+    except ValidationError:
+        raise InvalidParameter(Message("The form is not complete.")) from None
 
 
 async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, back_url: str) -> Response:

@@ -16,6 +16,7 @@ from starlette.routing import Route
 
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidParameter, NotFound
+from urlshortener.links.own_hosts import is_loopback
 from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
@@ -164,6 +165,7 @@ _TEMPLATES.globals |= {
     "link_url": link_url,
     "tag_url": tag_url,
     "count_links": count_links,
+    "is_loopback": is_loopback,
     "languages": LANGUAGES,
     "dimension_names": DIMENSION_NAMES,
     "role_names": ROLE_NAMES,
