@@ -103,6 +103,20 @@ def test_selected_links_are_downloaded(chromium: Browser, system: System) -> Non
         expect(rows.first.get_by_role("checkbox")).to_be_checked()
 
 
+def test_a_deleted_link_is_erased(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 1)
+        rows.first.get_by_role("checkbox").check()
+        page.get_by_role("button", name="Delete", exact=True).click()
+        expect(page.get_by_role("button", name="Undo")).to_be_visible()
+        page.goto(f"{pages_of(system)}/ui?state=deleted")
+        rows.first.get_by_role("checkbox").check()
+        page.get_by_text("Erase permanently").click()
+        _check(page)
+        page.get_by_role("button", name="Erase the selected links").click()
+        expect(page.get_by_text("Erased 1 link permanently.")).to_be_visible()
+
+
 @pytest.mark.parametrize("look", LOOKS)
 def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System, look: str) -> None:
     if system.shortener_process is not system.analytics_process:

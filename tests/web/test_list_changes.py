@@ -147,6 +147,15 @@ async def test_a_deleted_link_can_be_found_and_restored_later(browser: httpx.Asy
     assert re.findall('"Restore (cat1|dog)"', (await browser.get("/ui?state=deleted")).text) == ["cat1"]
 
 
+async def test_only_deleted_links_can_be_erased(browser: httpx.AsyncClient) -> None:
+    await change(browser, action="delete", code=["cat1", "dog"])
+    erased = await change(browser, "/ui/erase?state=deleted", code=["dog", "cat2", "unknown", "\0"])
+    assert "Erased 1 link permanently." in await result_of(browser, erased)
+    assert re.findall(r'"Restore (cat\d|dog)"', (await browser.get("/ui?state=deleted")).text) == ["cat1"]
+    assert "Restored 0 links." in await result_of(browser, await change(browser, "/ui/restore", code="dog"))
+    assert "cat2" in await found(browser)
+
+
 async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded(browser: httpx.AsyncClient) -> None:
     selected = (await change(browser, action="print", code=["cat1", "dog"])).headers["Location"]
     assert re.findall(r'"QR code of http://s.example/(\w+)"', (await browser.get(selected)).text) == ["cat1", "dog"]

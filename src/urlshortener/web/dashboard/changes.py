@@ -1,4 +1,4 @@
-"""The pages on which people change or delete many links, and restore deleted ones."""
+"""The pages on which people change or delete many links, and restore or erase deleted ones."""
 
 import contextlib
 import dataclasses
@@ -15,6 +15,7 @@ from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest, NotFound
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.selection import DELETED, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -50,6 +51,7 @@ _ACTIONS = {
     "disable": (Message("Disable %(links)s"), Message("Disabled %(links)s.")),
     "delete": (Message("Delete %(links)s"), Message("Deleted %(links)s.")),
     "restore": (Message("Restore %(links)s"), Message("Restored %(links)s.")),
+    "erase": ("", Message("Erased %(links)s permanently.")),
 }
 
 
@@ -103,6 +105,16 @@ class ChangePages:
                 await self._links.restore(principal, code)
                 restored += 1
         return _finished(self._view(request), "restore", restored)
+
+    async def erase(self, request: Request, principal: Principal) -> Response:
+        """Erase deleted links permanently. Links that somebody has restored in the meantime are kept."""
+        codes = tuple(text for name, text in await read_fields(request) if name == "code")
+        if not codes:
+            raise InvalidBody(Message("Select the links that you want to change."))
+        deleted = await self._links.list(principal, len(codes), selection=LinkFilter(state=DELETED, codes=codes))
+        for link in deleted.links:
+            await self._links.purge(principal, link.code)
+        return _finished(self._view(request), "erase", len(deleted.links))
 
     async def change(self, request: Request, principal: Principal) -> Response:
         """Change the selected links, or begin to change all links that match the filters."""
