@@ -192,3 +192,17 @@ async def test_the_list_stops_counting_if_many_links_match(
     page = text_of(await browser.get("/ui?q=example"))
     assert "More than 2 links" in page
     assert "All links that match" in page
+
+
+async def test_links_are_found_by_the_day_of_their_creation(browser: httpx.AsyncClient, clock: Clock) -> None:
+    clock.at = clock.at.replace(hour=14)
+    await shorten(browser, "https://example.com/", code="cat")
+    clock.at = clock.at.replace(hour=15)  # midnight in Tokyo
+    await shorten(browser, "https://example.com/", code="dog")
+    assert await found(browser, since="2026-11-23", until="2026-11-23") == ["dog", "cat"]
+    browser.cookies["timezone"] = "Asia/Tokyo"
+    assert await found(browser, until="2026-11-23") == ["cat"]
+    assert await found(browser, since="2026-11-24") == ["dog"]
+    assert await found(browser, since="0001-01-01", until="9999-12-31") == ["dog", "cat"]
+    assert 'href="/ui/links.csv?since=2026-11-24"' in (await browser.get("/ui?since=2026-11-24")).text
+    assert "Delete 1 link?" in text_of(await change(browser, "/ui/change?since=2026-11-24", action="delete", all="yes"))

@@ -23,7 +23,7 @@ from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
 from urlshortener.web.dashboard.forms import read_fields
 from urlshortener.web.dashboard.link_form import error_messages, read_end, split_tags, with_scheme
 from urlshortener.web.dashboard.list_view import ListView
-from urlshortener.web.dashboard.render import count_links, is_scripted, redirect, render
+from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
@@ -168,7 +168,7 @@ class ChangePages:
         return _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
 
     def _view(self, request: Request) -> ListView:
-        return ListView.read(request.query_params, self._public_url.of(request.scope))
+        return ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request))
 
 
 def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:

@@ -106,7 +106,7 @@ class LinkPages:
     async def download(self, request: Request, principal: Principal) -> Response:
         """Send the links with the codes in the URL, or all links that match its filters, as a CSV file."""
         origin = self._public_url.of(request.scope)
-        view = ListView.read(request.query_params, origin)
+        view = ListView.read(request.query_params, origin, reader_zone(request))
         selection = view.selection
         if codes := request.query_params.getlist("code"):
             selection = LinkFilter(codes=tuple(codes[:_LINKS_ON_A_PAGE]))
@@ -143,7 +143,7 @@ class LinkPages:
     async def show_qr_codes(self, request: Request, principal: Principal) -> Response:
         """Show the QR codes of the links with the codes in the URL, or of the links that match its filters."""
         origin = self._public_url.of(request.scope)
-        view = ListView.read(request.query_params, origin)
+        view = ListView.read(request.query_params, origin, reader_zone(request))
         back_url = view.url(after=view.after)
         if codes := request.query_params.getlist("code")[:_LINKS_ON_A_PAGE]:
             links = [await self._links.get(principal, code) for code in codes]
@@ -180,7 +180,7 @@ class LinkPages:
         failed: FailedChange = FailedChange(),  # noqa: B008 (a frozen value)
     ) -> Response:
         origin = self._public_url.of(request.scope)
-        view = ListView.read(request.query_params, origin)
+        view = ListView.read(request.query_params, origin, reader_zone(request))
         after = parse_cursor(view.after, view.sort) if view.after else None
         page = await self._links.list(principal, _LINKS_ON_A_PAGE, after, view.selection, view.sort)
         total, counts = await asyncio.gather(

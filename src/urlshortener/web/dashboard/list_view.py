@@ -3,6 +3,8 @@
 import dataclasses
 import re
 from dataclasses import dataclass
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from typing import Any
 from urllib.parse import urlencode
 
 from starlette.datastructures import QueryParams
@@ -54,13 +56,16 @@ class ListView:
     tag: str = ""
     domain: str = ""
     state: str = ""  # a key of STATES
+    since: date | None = None  # the first day on which the links were created
+    until: date | None = None  # the last one
     sort: str = CREATED  # a key of SORTS
     period: str = ""  # a key of PERIODS
     after: str = ""  # the cursor of the page
+    zone: tzinfo = UTC  # of the reader; not a parameter
 
     @classmethod
-    def read(cls, query: QueryParams, origin: str) -> "ListView":
-        """Read the query of a request. Unknown states and orders are ignored.
+    def read(cls, query: QueryParams, origin: str, zone: tzinfo) -> "ListView":
+        """Read the query of a request. Invalid states, dates and orders are ignored.
 
         `origin` is removed from the search text, so that a short URL finds its link.
         """
@@ -73,9 +78,12 @@ class ListView:
             query.get("tag", "").strip(),
             query.get("domain", "").strip(),
             state if state in STATES else "",
+            _parse_day(query.get("since", "")),
+            _parse_day(query.get("until", "")),
             sort if sort in SORTS else CREATED,
             period if period in PERIODS else "",
             query.get("after", ""),
+            zone,
         )
 
     @property
@@ -98,7 +106,12 @@ class ListView:
 
     @property
     def is_filtered(self) -> bool:
-        return any((self.q, self.tag, self.domain, self.state))
+        return bool(self.q or self.state or self.is_narrowed)
+
+    @property
+    def is_narrowed(self) -> bool:
+        """Whether there are filters other than the text and the state."""
+        return any((self.tag, self.domain, self.since, self.until))
 
     @property
     def selection(self) -> LinkFilter:
@@ -108,9 +121,11 @@ class ListView:
             tag=self.tag or None,
             domain=self.domain or None,
             state=self.state or None,
+            created_after=self.since and datetime.combine(self.since, time(), self.zone),
+            created_before=self.until and datetime.combine(self.until + timedelta(days=1), time(), self.zone),
         )
 
-    def url(self, **changes: str) -> str:
+    def url(self, **changes: Any) -> str:
         """The URL of this view with some changes. It leads to the first page, unless `after` is given."""
         return dataclasses.replace(self, **{"after": "", **changes}).url_of(HOME)
 
@@ -119,7 +134,16 @@ class ListView:
         query: dict[str, object] = {
             field.name: value
             for field in dataclasses.fields(self)
-            if (value := getattr(self, field.name)) != field.default
+            if field.name != "zone" and (value := getattr(self, field.name)) != field.default
         }
         query |= others
         return f"{path}?{urlencode(query, doseq=True)}" if query else path
+
+
+def _parse_day(text: str) -> date | None:
+    """Return the value of a date field. While a year is being typed, browsers send dates such as 0020-12-31."""
+    try:
+        day = date.fromisoformat(text)
+    except ValueError:
+        return None
+    return day if 1970 <= day.year < 3000 else None
