@@ -190,6 +190,24 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
         assert f"QR code of {read_png(picture.screenshot()).text}" == f"{picture.get_attribute('aria-label')}?qr"
 
 
+def test_a_file_is_dropped_and_its_unknown_column_is_used(chromium: Browser, system: System) -> None:
+    with_file = """() => {
+        const transfer = new DataTransfer();
+        transfer.items.add(new File(["url,Store\\nexample.com,Bonn"], "links.csv"));
+        return transfer;
+    }"""
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Create many links").click()
+        page.get_by_label("Copy the cells").dispatch_event("drop", {"dataTransfer": page.evaluate_handle(with_file)})
+        page.get_by_role("button", name="Check").click()
+        page.get_by_label("Store").select_option(label="Title")
+        _check(page)
+        expect(page.get_by_role("progressbar")).to_be_hidden()
+        page.get_by_role("button", name="Create 1 link").click()
+        expect(page.get_by_role("listitem")).to_contain_text("Bonn")
+
+
 def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: Browser, system: System) -> None:
     with new_page(chromium, has_errors=True) as page:
         sign_in(page, system)

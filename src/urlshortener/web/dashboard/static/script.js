@@ -69,6 +69,18 @@ document.addEventListener("change", (event) => {
   event.target.value = "";
 });
 
+// A file can be dropped anywhere on a page with a file field. Otherwise, the browser would leave the page to open it.
+for (const name of ["dragover", "drop"]) {
+  document.addEventListener(name, (event) => {
+    const field = document.querySelector("[type=file]");
+    if (!field || !event.dataTransfer.types.includes("Files")) return;
+    event.preventDefault();
+    if (name === "dragover") return;
+    field.files = event.dataTransfer.files;
+    field.dispatchEvent(new Event("change", { bubbles: true }));
+  });
+}
+
 // Links to a field focus it. Without a fragment in the URL, the browser also focuses fields with an error later.
 document.addEventListener("click", (event) => {
   const link = event.target.closest("a[href^='#']");
