@@ -196,3 +196,14 @@ def test_an_exported_link_is_imported_with_the_same_values(title: str) -> None:
         forward_query="merge",
         forward_path=True,
     )
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
+@pytest.mark.parametrize("above", ["sep=;\r\n", "Frühling, 2030\r\n\r\n", "Report;;\r\nOwner;Ana;\r\n"])
+def test_lines_above_the_names_of_the_columns_are_skipped(above: str, encoding: str) -> None:
+    [row] = read_links(f"{above}Title;Long URL\r\nA, b;{URL}\r\n".encode(encoding), UTC)
+    assert (row.number, row.link) == (above.count("\n") + 2, NewLink(URL, title="A, b"))
+
+
+def test_links_are_never_skipped_like_a_title() -> None:
+    assert links_of(f"{URL}\nlink\n") == [NewLink(URL), NewLink("link")]

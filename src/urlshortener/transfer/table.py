@@ -10,9 +10,11 @@ from dataclasses import dataclass
 from typing import BinaryIO, TextIO
 
 from urlshortener.errors import InvalidBody
+from urlshortener.field_synonyms import find
 from urlshortener.messages import Message
 
 _MAX_COLUMNS = 100
+_MAX_TITLE_LINES = 10
 _CHUNK_BYTES = 1 << 20
 _SEPARATORS = ",;\t"
 _NO_SEPARATOR = "\x1f"  # not used in text, so that the cells of a single column may contain any separator
@@ -43,8 +45,12 @@ def read_table(file: BinaryIO) -> Table:
     A file that is only a list of URLs does not need names.
     """
     text = io.TextIOWrapper(file, _encoding(file), newline="")
-    separator = _separator(text)
-    rows = _rows(text, separator)
+    try:
+        skipped = _skip_title(text)
+        separator = _separator(text)
+    except UnicodeDecodeError:
+        raise _not_text() from None
+    rows = _rows(text, separator, skipped)
     first = next(rows, None)
     if first is None:
         raise InvalidBody(Message("The file is empty."))
@@ -76,20 +82,34 @@ def _encoding(file: BinaryIO) -> str:
     return "utf-8-sig"
 
 
+def _skip_title(text: TextIO) -> int:
+    """Skip the lines above the names of the columns, such as a title or Excel's `sep=;`. Return their number.
+
+    Lines are only skipped if they contain no URL, and if a later line has the name of the column `url`.
+    """
+    for skipped in range(_MAX_TITLE_LINES + 1):
+        start, line = text.tell(), text.readline()
+        if _URL.search(line) or line.count('"') % 2:  # a link, or a cell with several lines
+            break
+        if any(find(cell, ["url"]) for cell in re.split(f"[{_SEPARATORS}]", line)):
+            text.seek(start)
+            return skipped
+    text.seek(0)
+    return 0
+
+
 def _separator(text: TextIO) -> str:
-    """Return the most frequent separator in the first line with a value. The next read begins at the first line."""
-    try:
-        line = next((line for line in iter(text.readline, "") if line.strip(f"{_SEPARATORS} \r\n")), "")
-        text.seek(0)
-    except UnicodeDecodeError:
-        raise _not_text() from None
+    """Return the most frequent separator in the next line with a value, without changing the position in the text."""
+    start = text.tell()
+    line = next((line for line in iter(text.readline, "") if line.strip(f"{_SEPARATORS} \r\n")), "")
+    text.seek(start)
     unquoted = _QUOTED.sub("", line)
     separator = max(_SEPARATORS, key=unquoted.count)
     return separator if separator in unquoted else _NO_SEPARATOR
 
 
-def _rows(text: TextIO, separator: str) -> Iterator[TableRow]:
-    number = 0
+def _rows(text: TextIO, separator: str, skipped: int) -> Iterator[TableRow]:
+    number = skipped
     try:
         for record in csv.reader(text, delimiter=separator, strict=True):
             number += 1
