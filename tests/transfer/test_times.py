@@ -73,3 +73,8 @@ def test_a_date_with_the_same_day_and_month_has_one_meaning() -> None:
 def test_other_texts_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="is not a date"):
         parse_time(text, UTC, is_end=True)
+
+
+@pytest.mark.parametrize("text", ["3 Sep 2030", "03-SEP-2030", "3. September 2030", "Sept. 3, 2030", "Sep 3 2030 0:00"])
+def test_a_month_can_be_written_in_english(text: str) -> None:
+    assert parse_time(text, UTC, is_end=False) == datetime(2030, 9, 3, tzinfo=UTC)
