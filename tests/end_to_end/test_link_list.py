@@ -103,6 +103,15 @@ def test_selected_links_are_downloaded(chromium: Browser, system: System) -> Non
         expect(rows.first.get_by_role("checkbox")).to_be_checked()
 
 
+def test_the_list_is_filtered_when_a_date_is_chosen(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 1)
+        page.get_by_text("Date", exact=True).click()
+        _check(page)
+        page.get_by_label("Created on or before").fill("2020-01-01")
+        expect(rows).to_have_count(0)
+
+
 def test_a_deleted_link_is_erased(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 1)

@@ -169,8 +169,9 @@ async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded
 
 @pytest.mark.parametrize("path", ["/ui/qr-codes", "/ui/links/dog"])
 async def test_pages_warn_of_qr_codes_that_only_work_on_this_computer(browser: httpx.AsyncClient, path: str) -> None:
+    cookies = "; ".join(f"{name}={value}" for name, value in browser.cookies.items())
     for host, warns in (("127.0.0.1:8080", True), ("LOCALHOST", True), ("[::1]:8080", True), ("s.example", False)):
-        page = await browser.get(path, headers={"Host": host})
+        page = await browser.get(path, headers={"Host": host, "Cookie": cookies})
         assert ("Phones cannot open these QR codes" in page.text) is warns
 
 
