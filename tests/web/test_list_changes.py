@@ -180,5 +180,7 @@ async def test_the_size_and_the_colours_of_a_qr_code_can_be_chosen(browser: http
     image = await browser.get("/ui/qr/dog.svg", params=style)
     assert image.headers["Content-Disposition"] == 'attachment; filename="dog.svg"'
     assert all(text in image.text for text in ("#112233", "#ffffee", 'width="300"'))
-    for wrong in ({"size": "99999"}, {"error_correction": "X"}, {"color": "#ffff00"}):
+    for wrong in ({"size": "99999"}, {"error_correction": "X"}):
         assert (await browser.get("/ui/qr/dog.png", params=wrong)).status_code == 422
+    yellow = await browser.get("/ui/qr/dog.png", params={"color": "#ffff00"})
+    assert "The colour must be much darker than the background" in await result_of(browser, yellow)

@@ -12,7 +12,12 @@ _YEAR_FIRST = re.compile(r"(\d{4})([-/.]) ?(\d{1,2})\2 ?(\d{1,2})\.?", re.ASCII)
 _YEAR_LAST = re.compile(r"(\d{1,2})([-/.]) ?(\d{1,2})\2 ?(\d{4}|\d{2})", re.ASCII)
 _DAY_AND_MONTH = re.compile(r"(?P<day>\d{1,2})\.?[ -](?P<month>[a-z]{3,})\.?,?[ -](?P<year>\d{4})", re.ASCII)
 _MONTH_AND_DAY = re.compile(r"(?P<month>[a-z]{3,})\.? (?P<day>\d{1,2}),? (?P<year>\d{4})", re.ASCII)
-_MONTHS = "january|february|march|april|may|june|july|august|september|october|november|december"
+# fmt: off
+_MONTHS = (
+    "january", "february", "march", "april", "may", "june",
+    "july", "august", "september", "october", "november", "december",
+)
+# fmt: on
 _CLOCK = re.compile(r",? (\d{1,2})[:.](\d\d)(?:[:.](\d\d))?(?: ?([ap])\.?m\.?)?$", re.ASCII | re.IGNORECASE)
 
 
@@ -55,7 +60,7 @@ def _parse_date(text: str) -> date:
     if found := _YEAR_FIRST.fullmatch(text):
         return date(int(found[1]), int(found[3]), int(found[4]))
     if found := _DAY_AND_MONTH.fullmatch(text.lower()) or _MONTH_AND_DAY.fullmatch(text.lower()):
-        month = [name.startswith(found["month"]) for name in _MONTHS.split("|")].index(True) + 1
+        month = [name.startswith(found["month"]) for name in _MONTHS].index(True) + 1
         return date(int(found["year"]), month, int(found["day"]))
     found = _YEAR_LAST.fullmatch(text)
     if not found:

@@ -13,7 +13,6 @@ from fastapi import Query
 from starlette.responses import Response
 
 from urlshortener.errors import InvalidParameter
-from urlshortener.messages import Message
 
 FileType = Literal["svg", "png"]
 MEDIA_TYPES: dict[FileType, str] = {"svg": "image/svg+xml", "png": "image/png"}
@@ -87,7 +86,7 @@ def _colors(style: QrCodeStyle) -> tuple[bytes, bytes | None]:
     background = _parse_color("background", style.background)
     if _brightness(background) - _brightness(color) < _MIN_CONTRAST:
         raise InvalidParameter(
-            Message("color must be much darker than background, otherwise the QR code is unreadable."), "color"
+            "color must be much darker than background, otherwise the QR code is unreadable.", "color"
         )
     return color, background
 

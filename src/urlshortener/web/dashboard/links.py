@@ -9,7 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import InvalidRequest, NotFound, Unavailable
+from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound, Unavailable
 from urlshortener.links.link import Change, Link
 from urlshortener.links.selection import ALL, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
@@ -164,7 +164,11 @@ class LinkPages:
         if file_type not in MEDIA_TYPES:
             raise NotFound(Message("There is no such image."))
         link = await self._links.get(principal, request.path_params["code"])
-        response = qr_code(self._public_url.of(request.scope), link.code, file_type, read_style(request))
+        origin, style = self._public_url.of(request.scope), read_style(request)
+        try:
+            response = qr_code(origin, link.code, file_type, style)
+        except InvalidParameter:
+            return redirect(link_url(link.code) + "?unreadable=1#qr-code")
         if request.query_params:  # unlike a link, a form cannot ask for a download
             response.headers["Content-Disposition"] = response.headers["Content-Disposition"].replace(
                 "inline", "attachment", 1
@@ -274,6 +278,7 @@ class LinkPages:
             form={**dict.fromkeys(settings_form(link, zone), ""), **form},
             errors=error_messages(error),
             is_saved="saved" in request.query_params,
+            is_unreadable="unreadable" in request.query_params,
             clicks=part,
             history=history,
             first_change=page_start(request, "changes"),
