@@ -9,6 +9,7 @@ from html import unescape
 import httpx
 import pytest
 
+from tests.web.conftest import API_KEY
 from tests.web.test_dashboard import found, shorten, text_of
 from tests.web.test_qr_codes import read_png
 from urlshortener.links import service
@@ -169,9 +170,9 @@ async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded
 
 @pytest.mark.parametrize("path", ["/ui/qr-codes", "/ui/links/dog"])
 async def test_pages_warn_of_qr_codes_that_only_work_on_this_computer(browser: httpx.AsyncClient, path: str) -> None:
-    cookies = "; ".join(f"{name}={value}" for name, value in browser.cookies.items())
-    for host, warns in (("127.0.0.1:8080", True), ("LOCALHOST", True), ("[::1]:8080", True), ("s.example", False)):
-        page = await browser.get(path, headers={"Host": host, "Cookie": cookies})
+    for host, warns in (("127.0.0.1:8080", True), ("app.localhost", True), ("[::1]:8080", True), ("s.example", False)):
+        await browser.post(f"http://{host}/ui/sign-in", data={"key": API_KEY})
+        page = await browser.get(f"http://{host}{path}")
         assert ("Phones cannot open these QR codes" in page.text) is warns
 
 

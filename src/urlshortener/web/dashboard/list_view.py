@@ -121,9 +121,12 @@ class ListView:
             tag=self.tag or None,
             domain=self.domain or None,
             state=self.state or None,
-            created_after=self.since and datetime.combine(self.since, time(), self.zone),
-            created_before=self.until and datetime.combine(self.until + timedelta(days=1), time(), self.zone),
+            created_after=self._midnight(self.since),
+            created_before=self._midnight(self.until and self.until + timedelta(days=1)),
         )
+
+    def _midnight(self, day: date | None) -> datetime | None:
+        return None if day is None else datetime.combine(day, time(), self.zone)
 
     def url(self, **changes: Any) -> str:
         """The URL of this view with some changes. It leads to the first page, unless `after` is given."""
