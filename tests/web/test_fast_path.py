@@ -390,6 +390,17 @@ def test_responses_events_and_spans_are_equal_with_and_without_the_fast_path(
     request.getfixturevalue(servers).compare(peer, *cut(corrupt(b"".join(heads), corruptions), places))
 
 
+@settings(max_examples=300, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@given(
+    code=st.sampled_from(["cat", "if-none", "Appends", "APPENDS", "long"]),
+    parts=st.lists(st.characters(min_codepoint=0x21, max_codepoint=0xFF) | st.sampled_from(["qr", "&", "=", "%20"])),
+)
+def test_any_query_is_handled_equally_with_and_without_the_fast_path(
+    both: ServerPair, code: str, parts: list[str]
+) -> None:
+    both.compare(STRANGER, request_for(f"{code}?{''.join(parts)}"))
+
+
 @settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(
     pieces=st.lists(
