@@ -171,8 +171,11 @@ async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded
 @pytest.mark.parametrize("path", ["/ui/qr-codes", "/ui/links/dog"])
 async def test_pages_warn_of_qr_codes_that_only_work_on_this_computer(browser: httpx.AsyncClient, path: str) -> None:
     for host, warns in (("127.0.0.1:8080", True), ("app.localhost", True), ("[::1]:8080", True), ("s.example", False)):
-        await browser.post(f"http://{host}/ui/sign-in", data={"key": API_KEY})
-        page = await browser.get(f"http://{host}{path}")
+        signed_in = await browser.post(
+            "/ui/sign-in", data={"key": API_KEY}, headers={"Host": host, "Origin": f"http://{host}"}
+        )
+        cookie = signed_in.headers["Set-Cookie"].partition(";")[0]
+        page = await browser.get(path, headers={"Host": host, "Cookie": cookie})
         assert ("Phones cannot open these QR codes" in page.text) is warns
 
 
