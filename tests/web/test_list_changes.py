@@ -9,6 +9,7 @@ from html import unescape
 import httpx
 import pytest
 
+from tests.web.conftest import API_KEY
 from tests.web.test_dashboard import found, shorten, text_of
 from tests.web.test_qr_codes import read_png
 from urlshortener.links import service
@@ -62,6 +63,8 @@ async def test_links_remain_selected_after_a_change(browser: httpx.AsyncClient) 
 async def test_links_end_after_the_chosen_day(browser: httpx.AsyncClient) -> None:
     await change(browser, action="set_end", end="2026-12-24", zone="Asia/Tokyo", code="dog")
     assert "until 2026-12-24 15:00" in text_of(await browser.get("/ui"))
+    browser.cookies["timezone"] = "Asia/Tokyo"
+    assert "dog until 2026-12-24 2026-11-23" in text_of(await browser.get("/ui"))
     await change(browser, action="remove_end", code="dog")
     assert "until" not in text_of(await browser.get("/ui"))
 
@@ -145,6 +148,15 @@ async def test_a_deleted_link_can_be_found_and_restored_later(browser: httpx.Asy
     assert re.findall('"Restore (cat1|dog)"', (await browser.get("/ui?state=deleted")).text) == ["cat1"]
 
 
+async def test_only_deleted_links_can_be_erased(browser: httpx.AsyncClient) -> None:
+    await change(browser, action="delete", code=["cat1", "dog"])
+    erased = await change(browser, "/ui/erase?state=deleted", code=["dog", "cat2", "unknown", "\0"])
+    assert "Erased 1 link permanently." in await result_of(browser, erased)
+    assert re.findall(r'"Restore (cat\d|dog)"', (await browser.get("/ui?state=deleted")).text) == ["cat1"]
+    assert "Restored 0 links." in await result_of(browser, await change(browser, "/ui/restore", code="dog"))
+    assert "cat2" in await found(browser)
+
+
 async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded(browser: httpx.AsyncClient) -> None:
     selected = (await change(browser, action="print", code=["cat1", "dog"])).headers["Location"]
     assert re.findall(r'"QR code of http://s.example/(\w+)"', (await browser.get(selected)).text) == ["cat1", "dog"]
@@ -154,3 +166,25 @@ async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded
     with zipfile.ZipFile(io.BytesIO((await browser.get(unescape(zip_url))).content)) as file:
         assert sorted(file.namelist()) == [f"cat{number}.png" for number in range(5)]
         assert read_png(file.read("cat3.png")).text == "http://s.example/cat3?qr"
+
+
+@pytest.mark.parametrize("path", ["/ui/qr-codes", "/ui/links/dog"])
+async def test_pages_warn_of_qr_codes_that_only_work_on_this_computer(browser: httpx.AsyncClient, path: str) -> None:
+    for host, warns in (("127.0.0.1:8080", True), ("app.localhost", True), ("[::1]:8080", True), ("s.example", False)):
+        signed_in = await browser.post(
+            "/ui/sign-in", data={"key": API_KEY}, headers={"Host": host, "Origin": f"http://{host}"}
+        )
+        cookie = signed_in.headers["Set-Cookie"].partition(";")[0]
+        page = await browser.get(path, headers={"Host": host, "Cookie": cookie})
+        assert ("Phones cannot open these QR codes" in page.text) is warns
+
+
+async def test_the_size_and_the_colours_of_a_qr_code_can_be_chosen(browser: httpx.AsyncClient) -> None:
+    style = {"color": "#112233", "background": "#ffffee", "size": "300", "margin": "2", "error_correction": "H"}
+    image = await browser.get("/ui/qr/dog.svg", params=style)
+    assert image.headers["Content-Disposition"] == 'attachment; filename="dog.svg"'
+    assert all(text in image.text for text in ("#112233", "#ffffee", 'width="300"'))
+    for wrong in ({"size": "99999"}, {"error_correction": "X"}):
+        assert (await browser.get("/ui/qr/dog.png", params=wrong)).status_code == 422
+    yellow = await browser.get("/ui/qr/dog.png", params={"color": "#ffff00"})
+    assert "The colour must be much darker than the background" in await result_of(browser, yellow)

@@ -1,4 +1,4 @@
-"""The pages on which people change or delete many links, and restore deleted ones."""
+"""The pages on which people change or delete many links, and restore or erase deleted ones."""
 
 import contextlib
 import dataclasses
@@ -15,6 +15,7 @@ from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest, NotFound
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.selection import DELETED, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -22,7 +23,7 @@ from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
 from urlshortener.web.dashboard.forms import read_fields
 from urlshortener.web.dashboard.link_form import error_messages, read_end, split_tags, with_scheme
 from urlshortener.web.dashboard.list_view import ListView
-from urlshortener.web.dashboard.render import count_links, is_scripted, redirect, render
+from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
@@ -50,6 +51,7 @@ _ACTIONS = {
     "disable": (Message("Disable %(links)s"), Message("Disabled %(links)s.")),
     "delete": (Message("Delete %(links)s"), Message("Deleted %(links)s.")),
     "restore": (Message("Restore %(links)s"), Message("Restored %(links)s.")),
+    "erase": ("", Message("Erased %(links)s permanently.")),
 }
 
 
@@ -104,6 +106,16 @@ class ChangePages:
                 restored += 1
         return _finished(self._view(request), "restore", restored)
 
+    async def erase(self, request: Request, principal: Principal) -> Response:
+        """Erase deleted links permanently. Links that somebody has restored in the meantime are kept."""
+        codes = tuple(text for name, text in await read_fields(request) if name == "code")
+        if not codes:
+            raise InvalidBody(Message("Select the links that you want to change."))
+        deleted = await self._links.list(principal, len(codes), selection=LinkFilter(state=DELETED, codes=codes))
+        for link in deleted.links:
+            await self._links.purge(principal, link.code)
+        return _finished(self._view(request), "erase", len(deleted.links))
+
     async def change(self, request: Request, principal: Principal) -> Response:
         """Change the selected links, or begin to change all links that match the filters."""
         fields = await read_fields(request)
@@ -156,7 +168,7 @@ class ChangePages:
         return _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
 
     def _view(self, request: Request) -> ListView:
-        return ListView.read(request.query_params, self._public_url.of(request.scope))
+        return ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request))
 
 
 def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:

@@ -9,7 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import InvalidRequest, NotFound, Unavailable
+from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound, Unavailable
 from urlshortener.links.link import Change, Link
 from urlshortener.links.selection import ALL, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
@@ -35,7 +35,13 @@ from urlshortener.web.dashboard.link_form import (
 )
 from urlshortener.web.dashboard.list_view import PERIODS as LIST_PERIODS
 from urlshortener.web.dashboard.list_view import SORTS, STATES, ListView
-from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, QR_CODES_ON_A_PAGE, qr_codes_page, show_qr_codes
+from urlshortener.web.dashboard.qr_codes import (
+    MAX_QR_CODES,
+    QR_CODES_ON_A_PAGE,
+    qr_codes_page,
+    read_style,
+    show_qr_codes,
+)
 from urlshortener.web.dashboard.render import (
     is_partial,
     is_scripted,
@@ -100,7 +106,7 @@ class LinkPages:
     async def download(self, request: Request, principal: Principal) -> Response:
         """Send the links with the codes in the URL, or all links that match its filters, as a CSV file."""
         origin = self._public_url.of(request.scope)
-        view = ListView.read(request.query_params, origin)
+        view = ListView.read(request.query_params, origin, reader_zone(request))
         selection = view.selection
         if codes := request.query_params.getlist("code"):
             selection = LinkFilter(codes=tuple(codes[:_LINKS_ON_A_PAGE]))
@@ -137,7 +143,7 @@ class LinkPages:
     async def show_qr_codes(self, request: Request, principal: Principal) -> Response:
         """Show the QR codes of the links with the codes in the URL, or of the links that match its filters."""
         origin = self._public_url.of(request.scope)
-        view = ListView.read(request.query_params, origin)
+        view = ListView.read(request.query_params, origin, reader_zone(request))
         back_url = view.url(after=view.after)
         if codes := request.query_params.getlist("code")[:_LINKS_ON_A_PAGE]:
             links = [await self._links.get(principal, code) for code in codes]
@@ -158,7 +164,16 @@ class LinkPages:
         if file_type not in MEDIA_TYPES:
             raise NotFound(Message("There is no such image."))
         link = await self._links.get(principal, request.path_params["code"])
-        return qr_code(self._public_url.of(request.scope), link.code, file_type)
+        origin, style = self._public_url.of(request.scope), read_style(request)
+        try:
+            response = qr_code(origin, link.code, file_type, style)
+        except InvalidParameter:
+            return redirect(link_url(link.code) + "?unreadable=1#qr-code")
+        if request.query_params:  # unlike a link, a form cannot ask for a download
+            response.headers["Content-Disposition"] = response.headers["Content-Disposition"].replace(
+                "inline", "attachment", 1
+            )
+        return response
 
     async def _list_page(
         self,
@@ -169,7 +184,7 @@ class LinkPages:
         failed: FailedChange = FailedChange(),  # noqa: B008 (a frozen value)
     ) -> Response:
         origin = self._public_url.of(request.scope)
-        view = ListView.read(request.query_params, origin)
+        view = ListView.read(request.query_params, origin, reader_zone(request))
         after = parse_cursor(view.after, view.sort) if view.after else None
         page = await self._links.list(principal, _LINKS_ON_A_PAGE, after, view.selection, view.sort)
         total, counts = await asyncio.gather(
@@ -263,6 +278,7 @@ class LinkPages:
             form={**dict.fromkeys(settings_form(link, zone), ""), **form},
             errors=error_messages(error),
             is_saved="saved" in request.query_params,
+            is_unreadable="unreadable" in request.query_params,
             clicks=part,
             history=history,
             first_change=page_start(request, "changes"),
