@@ -57,6 +57,21 @@ def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: S
         expect(rows).to_have_count(0)
 
 
+def test_the_browser_submits_all_parts_of_a_long_table(chromium: Browser, system: System) -> None:
+    content = "".join(f"https://example.com/{n}\n" for n in range(2_001)).encode()
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.get_by_label("Or choose a CSV file").set_input_files(
+            {"name": "links.csv", "mimeType": "text/csv", "buffer": content}
+        )
+        page.get_by_role("button", name="Check the links").click()
+        page.get_by_role("button", name="Create 2,001 links").click()
+        expect(page.get_by_role("heading", name="2,001 links created")).to_be_visible(timeout=60_000)
+        page.reload()  # the address is that of the result
+        expect(page.get_by_role("heading", name="2,001 links created")).to_be_visible()
+
+
 def test_the_keyboard_shortcuts_are_listed_and_can_be_switched_off(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         open_list(page, system, 1)

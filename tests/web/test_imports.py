@@ -1,7 +1,9 @@
 """The pages on which many links are created from a table, requested like from a browser without JavaScript."""
 
+import base64
 import html
 import re
+import zlib
 from html.parser import HTMLParser
 
 import httpx
@@ -9,8 +11,9 @@ import pytest
 
 from tests.web.conftest import Links
 from tests.web.test_dashboard import shorten, text_of
-from urlshortener.errors import StoreUnavailable
+from urlshortener.errors import StoreUnavailable, TooManyRequests
 from urlshortener.links.service import LinkService
+from urlshortener.web.limits import RequestLimits
 
 TABLE = "url\tcode\ttitle\ttags\nhttps://example.com/a\tant\tAn ant\tsale, mail\nexample.com/b\t\tA bee\t\n"
 
@@ -141,7 +144,7 @@ async def test_unknown_columns_are_kept_while_errors_are_corrected(browser: http
         ("", "The file is empty."),
         ("url,code", "There are no rows below the names of the columns."),
         ("name,code\ncat,dog", "One of them must be url."),
-        ("url\n" + "https://example.com/\n" * 1_001, "To create more, use the command `urlshortener import`."),
+        pytest.param("url\n" + "a.example\n" * 100_001, "use the command `urlshortener import`.", id="too many rows"),
         ("PK\x03\x04", "save the table as CSV."),
     ],
 )
@@ -165,7 +168,7 @@ async def test_a_checked_table_can_be_changed_as_text_again(browser: httpx.Async
 
 
 async def test_a_file_that_is_too_large_is_refused_with_advice(browser: httpx.AsyncClient) -> None:
-    page = await check(browser, "x" * (4 << 20))
+    page = await check(browser, "x" * (4 << 20) + "x")
     assert "use the command `urlshortener import`" in text_of(page)
 
 
@@ -208,6 +211,58 @@ async def test_a_long_table_is_shown_in_part_and_created_completely(browser: htt
     assert len(set(re.findall('QR code of [^"]*', "".join(sheets)))) == 103
 
 
+LONG_URLS = [f"https://example.com/{n}" for n in range(2_100)]
+
+
+async def urls_in(browser: httpx.AsyncClient, address: str) -> list[str]:
+    return re.findall(r"https://example.com/\d+", (await browser.get(f"{address}?csv")).text)
+
+
+async def test_a_long_table_is_created_in_parts_and_stops_at_an_error(browser: httpx.AsyncClient) -> None:
+    rows = [f"{url},Store {n}" for n, url in enumerate(LONG_URLS)]
+    page = await check(browser, "\n".join(["url,Store", *rows]).replace(LONG_URLS[1_500], "no address"))
+    assert "Create 2,100 links" in text_of(page)
+    page = await send(browser, [*_Form(page.text).fields, ("column-0", "title")])
+    assert "1,000 of 2,100 done" in text_of(page)
+    page = await send(browser, _Form(page.text).fields)
+    assert "1 link cannot be created yet: row 1,501." in text_of(page)
+    fields = corrected(page, "no address", LONG_URLS[1_500])
+    for _ in range(2):  # submitting a part again creates nothing twice
+        page = await send(browser, fields)
+        assert "2,000 of 2,100 done" in text_of(page)
+    address = (await send(browser, _Form(page.text).fields)).headers["Location"]
+    assert "2,100 links created" in text_of(await browser.get(address))
+    assert await urls_in(browser, address) == LONG_URLS
+    assert "https://example.com/2099,Store 2099" in (await browser.get(f"{address}?csv")).text
+
+
+async def test_the_errors_of_a_long_table_can_be_left_for_the_end(browser: httpx.AsyncClient) -> None:
+    urls = ["first error", *LONG_URLS[:1_100], "second error"]
+    page = await check(browser, "\n".join(["url", *urls]))
+    page = await send(browser, _Form(page.text).fields, valid="yes")
+    assert "999 of 1,102 done" in text_of(page)
+    page = await send(browser, _Form(page.text).fields)
+    assert [text for name, text in _Form(page.text).fields if name == "url"] == ["first error", "second error"]
+    [created] = re.findall('href="(/ui/import/[^"]*)"', page.text)
+    assert await urls_in(browser, created) == LONG_URLS[:1_100]
+
+
+async def test_a_long_table_waits_for_the_limit_on_new_links(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_: object) -> None:
+        raise TooManyRequests(42)
+
+    page = await check(browser, "\n".join(["url", *LONG_URLS[:1_001]]))
+    page = await send(browser, _Form(page.text).fields)
+    with monkeypatch.context() as patch:
+        patch.setattr(RequestLimits, "count_new_links", refuse)
+        page = await send(browser, _Form(page.text).fields)
+    assert 'hx-trigger="load delay:42s' in page.text
+    address = (await send(browser, _Form(page.text).fields)).headers["Location"]
+    assert await urls_in(browser, address) == LONG_URLS[:1_001]
+
+
 @pytest.mark.parametrize("path", ["/ui/import/0123456789abcdef", "/ui/import/0"])
 async def test_an_unknown_table_has_no_page(browser: httpx.AsyncClient, path: str) -> None:
     assert (await browser.get(path)).status_code == 404
@@ -219,6 +274,8 @@ async def test_incomplete_forms_are_refused(browser: httpx.AsyncClient, links: L
         assert (await send(browser, fields)).status_code == 422
     for column in ("", "Store", "Store,a,b", "Store\na"):
         assert (await send(browser, [id_, ("url", "https://example.com/"), ("unused", column)])).status_code == 422
+    for rest in ("not base64", "AAAA", base64.b64encode(zlib.compress(b'{"cells":' + b" " * 20_000_000)).decode()):
+        assert (await send(browser, [id_, ("url", "https://example.com/"), ("rest", rest)])).status_code == 422
     assert (await browser.post("/ui/import", data={"table": TABLE})).status_code == 422
 
 

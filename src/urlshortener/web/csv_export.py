@@ -26,8 +26,10 @@ _INCOMPLETE = "This file is incomplete, because the database did not respond. Do
 
 async def csv_file(links: LinkService, principal: Principal, listed: Sequence[Link], origin: str) -> Response:
     """Return the links in `listed`."""
-    text = _BYTE_ORDER_MARK + format_rows([EXPORTED_COLUMNS]) + await _rows(links, principal, listed, origin)
-    return Response(text, headers=_HEADERS, media_type="text/csv")
+    parts = [_BYTE_ORDER_MARK + format_rows([EXPORTED_COLUMNS])]
+    for start in range(0, len(listed), _LINKS_PER_PAGE):
+        parts.append(await _rows(links, principal, listed[start : start + _LINKS_PER_PAGE], origin))
+    return Response("".join(parts), headers=_HEADERS, media_type="text/csv")
 
 
 async def _rows(links: LinkService, principal: Principal, listed: Sequence[Link], origin: str) -> str:

@@ -1,13 +1,17 @@
 """A table of new links, as people paste it from a spreadsheet and correct it on the page."""
 
+import base64
 import csv
 import dataclasses
 import io
 import itertools
+import zlib
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
+
+import msgspec
 
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.service import NewLink
@@ -17,7 +21,9 @@ from urlshortener.transfer.spreadsheet import format_rows, match_columns, read_l
 from urlshortener.web.dashboard.link_form import with_scheme
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
 
-MAX_ROWS = 1_000
+MAX_ROWS = 100_000
+PART_ROWS = 1_000
+"""How many rows are checked, shown and created in one request."""
 ADVICE = Message("To create more, use the command `urlshortener import`.")
 
 COLUMNS = {
@@ -38,6 +44,14 @@ CHOICES = {**COLUMNS, **{name: name for name in PARAMETERS}}
 
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
+_MAX_UNPACKED_BYTES = 16 * 1024 * 1024
+
+
+class _PackedRows(msgspec.Struct):
+    """Rows that a form contains in a single field."""
+
+    cells: dict[str, list[str]] = {}  # by column
+    unused: list[list[str]] = []  # as in LinkTable
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,8 +92,10 @@ class LinkTable:
         form = defaultdict(list)
         for name, text in fields:
             form[name].append(text.strip())
-        cells = {name: form[name] for name in COLUMNS if name in form}
-        unknown = [_read_column(text) for text in form["unused"]]
+        rest = _unpack("".join(form["rest"]))
+        cells = {name: column for name in COLUMNS if (column := form[name] + rest.cells.get(name, []))}
+        pairs = itertools.zip_longest(map(_read_column, form["unused"]), rest.unused, fillvalue=())
+        unknown = [[*shown, *packed[1:]] if shown else packed for shown, packed in pairs]
         lengths = {*map(len, cells.values()), *(len(column) - 1 for column in unknown)}
         if "url" not in cells or len(lengths) > 1 or len(cells["url"]) > MAX_ROWS:
             raise InvalidBody(Message("The form is not complete."))
@@ -105,6 +121,19 @@ class LinkTable:
         """The name of each unknown column, and the value of the form field that contains the column."""
         return [(column[0], format_rows([column]).strip()) for column in self.unused]
 
+    def first_part(self) -> "LinkTable":
+        """Return the rows that one request handles."""
+        return dataclasses.replace(self.only(range(len(self.rows))[:PART_ROWS]), warnings=self.warnings)
+
+    def pack(self, start: int = 0) -> str:
+        """Return the rows from this position as the value of the form field `rest`.
+
+        They are compressed, because a field for each cell would make the form larger than proxies allow.
+        """
+        cells = {name: [row[place] for row in self.rows[start:]] for place, name in enumerate(self.columns)}
+        unused = [[name, *column[start:]] for name, *column in self.unused]
+        return base64.b64encode(zlib.compress(msgspec.json.encode(_PackedRows(cells, unused)), 1)).decode()
+
     def only(self, positions: Collection[int]) -> "LinkTable":
         """Return a table with only these rows."""
         kept = sorted(positions)
@@ -115,6 +144,17 @@ class LinkTable:
         """Return the link or the error of each row that is not empty, by its position."""
         found = read_links(format_rows([self.columns, *self.rows]), zone)
         return {row.number - 2: _with_schemes(row.link) for row in found}
+
+
+def _unpack(text: str) -> _PackedRows:
+    """Read the result of `LinkTable.pack`, or an empty text. Raises InvalidBody."""
+    if not text:
+        return _PackedRows()
+    try:
+        content = zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED_BYTES)
+        return msgspec.json.decode(content, type=_PackedRows)
+    except (ValueError, zlib.error, RecursionError):
+        raise InvalidBody(Message("The form is not complete.")) from None
 
 
 def _read_column(text: str) -> Sequence[str]:

@@ -5,35 +5,71 @@ import dataclasses
 import re
 import secrets
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.errors import Gone, InvalidRequest, KeyReused, NotFound, Unavailable
+from urlshortener.errors import Gone, InvalidRequest, KeyReused, NotFound, TooManyRequests, Unavailable
+from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService, NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.csv_export import csv_file
 from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.forms import read_parts
-from urlshortener.web.dashboard.import_table import ADVICE, CHOICES, COLUMNS, MAX_ROWS, LinkTable
+from urlshortener.web.dashboard.import_table import ADVICE, CHOICES, COLUMNS, PART_ROWS, LinkTable
 from urlshortener.web.dashboard.link_form import error_messages
-from urlshortener.web.dashboard.qr_codes import show_qr_codes
+from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
 from urlshortener.web.public_url import PublicUrl
 
 IMPORT = f"{HOME}/import"
 
-_MAX_TABLE_BYTES = 2 * 1024 * 1024
-_MAX_BYTES = 2 * _MAX_TABLE_BYTES  # the form that the page sends back is larger than the table
-_TOO_LARGE = Message("The table is larger than 2 MiB. %(advice)s", advice=ADVICE)
+_MAX_TABLE_BYTES = 4 * 1024 * 1024
+_MAX_BYTES = _MAX_TABLE_BYTES + 768 * 1024  # the form that the page sends back is larger than the table
+_TOO_LARGE = Message("The table is larger than 4 MiB. %(advice)s", advice=ADVICE)
 _SHOWN_ROWS = 100
-_ID = re.compile("[0-9a-f]{16}")
+_RETRY_SECONDS = 5
+_ID = re.compile("([0-9a-f]{16})(?:-([0-9]{1,6}))?")
+
+
+@dataclass(frozen=True, slots=True)
+class _Import:
+    """Identifies a table, and says how many of its links have been created."""
+
+    id: str = dataclasses.field(default_factory=lambda: secrets.token_hex(8))
+    done: int = 0  # these rows are no longer in the table
+
+    @classmethod
+    def parse(cls, text: str) -> "_Import":
+        """Read the result of `str`. Raises NotFound."""
+        match = _ID.fullmatch(text)
+        if match is None:
+            raise NotFound(Message("There is no such table."))
+        return cls(match[1], int(match[2] or 0))
+
+    def __str__(self) -> str:
+        return f"{self.id}-{self.done}" if self.done else self.id
+
+    @property
+    def key_prefix(self) -> str:
+        """The beginning of the idempotency keys of the next part."""
+        return f"page-{self.id}-{self.done:06}"
+
+    @property
+    def created_prefixes(self) -> Sequence[str]:
+        """The beginnings of the keys of all parts so far. There are several, so that each query is short."""
+        if not self.done:
+            return [f"page-{self.id}-"]
+        return [f"page-{self.id}-{thousands:03}" for thousands in range(self.done // 1_000 + 1)]
 
 
 class ImportPages:
     """Shows a table and the errors in it, creates its links, and shows them with their short URLs.
+
+    A long table is handled in parts. The browser submits one after the other, and stops at a part with errors.
 
     Each row has an idempotency key, so that submitting the table again does not create a link twice. The links of a
     table are also found by these keys.
@@ -66,58 +102,68 @@ class ImportPages:
             errors = await self._check(request, principal, table)
         except InvalidRequest as error:
             return _form(_decode(texts.get("table", b"")), error.message)
-        return await _table_page(table, secrets.token_hex(8), errors)
+        return await _table_page(table, _Import(), errors)
 
     async def show_links(self, request: Request, principal: Principal) -> Response:
         """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""
-        links = await self._links.find_created(principal, _key_prefix(request.path_params["id"]))
+        links: list[Link] = []
+        for prefix in _Import.parse(request.path_params["id"]).created_prefixes:
+            links += await self._links.find_created(principal, prefix)
+            if "qr" in request.query_params and len(links) >= MAX_QR_CODES:
+                break
         if not links:
             raise NotFound(Message("These links were created more than 30 days ago, or have been deleted."))
         origin = self._public_url.of(request.scope)
         if "csv" in request.query_params:
             return await csv_file(self._links, principal, links, origin)
         if "qr" in request.query_params:
-            return await show_qr_codes(request, links, origin, request.url.path)
+            return await show_qr_codes(request, links[:MAX_QR_CODES], origin, request.url.path)
         return await asyncio.to_thread(
-            render, "imported.html", links=links, origin=origin, address=request.url.path, shown=_SHOWN_ROWS
+            render,
+            "imported.html",
+            links=links,
+            origin=origin,
+            address=request.url.path,
+            shown=_SHOWN_ROWS,
+            max_copied=PART_ROWS,
         )
 
     async def _submit_checked(
         self, request: Request, principal: Principal, fields: Sequence[tuple[str, bytes]], texts: Mapping[str, bytes]
     ) -> Response:
         """Create the links of a table that was checked, check it again, or return to its text."""
-        table = LinkTable.from_form((name, _decode(content)) for name, content in fields)
+        table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
+        state = _Import.parse(_decode(texts["id"]))
         if "back" in texts:
-            return _form(table.text)
+            return await asyncio.to_thread(lambda: _form(table.text))
         if "check" in texts:
-            return await _table_page(table, _decode(texts["id"]), await self._check(request, principal, table))
-        return await self._create(request, principal, table, _decode(texts["id"]), "valid" in texts)
-
-    async def _create(
-        self, request: Request, principal: Principal, table: LinkTable, id_: str, only_valid: bool
-    ) -> Response:
-        """Create all links. If a row has an error, create none, or with `only_valid` those of the other rows."""
-        prefix = _key_prefix(id_)
+            return await _table_page(table, state, await self._check(request, principal, table))
+        only_valid = "valid" in texts
         try:
-            is_repeated = bool(await self._links.find_created(principal, prefix))
-            errors = {} if is_repeated else await self._check(request, principal, table)
-            if not errors or only_valid:
-                errors |= await self._create_rows(request, principal, table, prefix, errors)
+            errors = await self._create_part(request, principal, table, state, only_valid=only_valid)
         except Unavailable as error:
+            if "continue" in texts:
+                return await _progress_page(table, state, error, only_valid=only_valid)
             if is_scripted(request):  # the browser shows the error, and keeps the page
                 raise
-            return await _table_page(table, id_, {}, error.message)
-        remaining = {position: error for position, error in errors.items() if not isinstance(error, KeyReused | Gone)}
-        if not errors or (only_valid and not remaining):
-            return redirect(f"{IMPORT}/{id_}")
-        if not only_valid or len(errors) == len(table.rows):
-            return await _table_page(table, id_, errors)
-        # The remaining rows are a new table, because the others have been created.
-        errors = dict(enumerate(error for _, error in sorted(remaining.items())))
-        return await _table_page(table.only(remaining), secrets.token_hex(8), errors, created_url=f"{IMPORT}/{id_}")
+            return await _table_page(table, state, {}, error.message)
+        return await _page_after_part(table, state, errors, only_valid=only_valid)
+
+    async def _create_part(
+        self, request: Request, principal: Principal, table: LinkTable, state: _Import, *, only_valid: bool
+    ) -> dict[int, InvalidRequest]:
+        """Create the links of the first part, and return its errors.
+
+        If a row has an error, create no link, or with `only_valid` those of the other rows.
+        """
+        is_repeated = bool(await self._links.find_created(principal, state.key_prefix))
+        errors = {} if is_repeated else await self._check(request, principal, table)
+        if not errors or only_valid:
+            errors |= await self._create_rows(request, principal, table, state.key_prefix, errors)
+        return errors
 
     async def _check(self, request: Request, principal: Principal, table: LinkTable) -> dict[int, InvalidRequest]:
-        """Return the errors of the rows, by their position."""
+        """Return the errors of the rows in the first part, by their position."""
         new, errors = await _read_rows(request, table)
         found = await self._links.check_many(principal, list(new.values()), self._public_url.own_hosts(request.scope))
         return errors | {position: error for position, error in zip(new, found, strict=True) if error is not None}
@@ -142,34 +188,78 @@ class ImportPages:
 
 
 async def _read_rows(request: Request, table: LinkTable) -> tuple[dict[int, NewLink], dict[int, InvalidRequest]]:
-    """Return the links of the valid rows, and the errors of the others, by their position."""
-    rows = await asyncio.to_thread(table.links, reader_zone(request))
+    """Return the links of the valid rows in the first part, and the errors of the others, by their position."""
+    rows = await asyncio.to_thread(lambda: table.first_part().links(reader_zone(request)))
     links = {position: row for position, row in rows.items() if isinstance(row, NewLink)}
     return links, {position: row for position, row in rows.items() if isinstance(row, InvalidRequest)}
 
 
 def _form(text: str = "", error: str = "") -> Response:
-    return render("import.html", text=text, error=error, max_rows=MAX_ROWS, max_bytes=_MAX_TABLE_BYTES, advice=ADVICE)
+    return render("import.html", text=text, error=error, max_bytes=_MAX_TABLE_BYTES, advice=ADVICE)
+
+
+async def _page_after_part(
+    table: LinkTable, state: _Import, errors: Mapping[int, InvalidRequest], *, only_valid: bool
+) -> Response:
+    """Show the errors of the first part, continue with the next part, or show all new links."""
+    size = min(len(table.rows), PART_ROWS)
+    failed = {position: error for position, error in errors.items() if not isinstance(error, KeyReused | Gone)}
+    if (errors and not only_valid) or len(failed) == size:
+        return await _table_page(table, state, errors)
+    rest = await asyncio.to_thread(table.only, [*failed, *range(size, len(table.rows))])
+    if not rest.rows:
+        return redirect(f"{IMPORT}/{state}")
+    errors = dict(enumerate(error for _, error in sorted(failed.items())))  # these rows are now the first ones
+    if len(table.rows) == size:  # only rows with errors are left, which become a new table
+        return await _table_page(rest, _Import(), errors, created=state)
+    state = _Import(state.id, state.done + size - len(failed))
+    if len(failed) > PART_ROWS // 2:  # they would leave too little room for other rows in the next part
+        return await _table_page(rest, state, errors)
+    return await _progress_page(rest, state, only_valid=only_valid)
+
+
+async def _progress_page(
+    table: LinkTable, state: _Import, problem: Unavailable | None = None, *, only_valid: bool
+) -> Response:
+    """Show the progress, with a form that the browser submits to create the next part."""
+    delay = problem.retry_after_seconds if isinstance(problem, TooManyRequests) else _RETRY_SECONDS if problem else 0
+    return await asyncio.to_thread(
+        lambda: render(
+            "import_progress.html",
+            state=state,
+            total=state.done + len(table.rows),
+            rest=table.pack(),
+            only_valid=only_valid,
+            problem=problem and problem.message,
+            delay_seconds=delay,
+        )
+    )
 
 
 async def _table_page(
-    table: LinkTable, id_: str, errors: Mapping[int, InvalidRequest], problem: str = "", created_url: str = ""
+    table: LinkTable,
+    state: _Import,
+    errors: Mapping[int, InvalidRequest],
+    problem: str = "",
+    created: _Import | None = None,
 ) -> Response:
-    """Show a table. `created_url` is the page of the links that were created from other rows, if any."""
+    """Show the first part of a table. `created` is the import that has created the links of other rows, if any."""
     messages = {position: _messages(error, table.columns) for position, error in sorted(errors.items())}
-    count = sum(any(row) for row in table.rows)
+    created = created or (state if state.done else None)
     # Rendering 1,000 rows in the event loop would delay redirects.
     return await asyncio.to_thread(
-        render,
-        "import_table.html",
-        table=table,
-        id=id_,
-        errors=messages,
-        count=count,
-        shown=_SHOWN_ROWS,
-        labels=CHOICES,
-        problem=problem,
-        created_url=created_url,
+        lambda: render(
+            "import_table.html",
+            table=table.first_part(),
+            rest=table.pack(PART_ROWS) if len(table.rows) > PART_ROWS else "",
+            state=state,
+            errors=messages,
+            count=sum(any(row) for row in table.rows),
+            shown=_SHOWN_ROWS,
+            labels=CHOICES,
+            problem=problem,
+            created_url=created and f"{IMPORT}/{created}",
+        )
     )
 
 
@@ -179,13 +269,6 @@ def _messages(error: InvalidRequest, columns: Sequence[str]) -> Mapping[str, str
         return {"url": Message("A link was already created from this row. Change it in the list of links.")}
     ((field, message),) = error_messages(error).items()
     return {field if field in columns else "url": message}
-
-
-def _key_prefix(id_: str) -> str:
-    """Return the beginning of the idempotency keys of a table. Raises NotFound if the id is not valid."""
-    if not _ID.fullmatch(id_):
-        raise NotFound(Message("There is no such table."))
-    return f"page-{id_}-"
 
 
 def _decode(content: bytes) -> str:
