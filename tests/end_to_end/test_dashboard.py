@@ -48,7 +48,8 @@ def new_page(browser: Browser, *, has_errors: bool = False, **options: Any) -> I
     page.on("request", note_host)
     yield page
     context.close()
-    assert has_errors or not complaints
+    # Chromium logs a note if htmx focuses a field of a new page before the browser does.
+    assert has_errors or not [text for text in complaints if not text.startswith("Autofocus processing was blocked")]
     assert hosts == {"127.0.0.1"}
 
 
