@@ -202,6 +202,12 @@ async def test_the_form_keeps_its_input_after_an_error(browser: httpx.AsyncClien
     assert 'value="Another &amp; one"' in response.text
 
 
+async def test_an_identical_link_is_reused_on_request(browser: httpx.AsyncClient) -> None:
+    first = await created_code(await shorten(browser, "https://example.com/"))
+    assert await created_code(await shorten(browser, "https://example.com/", reuse="on")) == first
+    assert await created_code(await shorten(browser, "https://example.com/")) != first
+
+
 async def found(browser: httpx.AsyncClient, **query: str) -> list[str]:
     """Return the codes of the links in the list, in their order."""
     page = (await browser.get("/ui", params=query)).text

@@ -30,7 +30,7 @@ FORWARD_QUERY_LABELS = {
     MERGE: Message("Always pass on"),
     NEVER: Message("Never pass on"),
 }
-NEW_LINK_FIELDS = ("url", "code", "title", "tags", "note", *PARAMETERS)
+NEW_LINK_FIELDS = ("url", "code", "title", "tags", "note", "reuse", *PARAMETERS)
 
 
 def read_new_link(form: Mapping[str, str]) -> NewLink:
@@ -41,6 +41,7 @@ def read_new_link(form: Mapping[str, str]) -> NewLink:
         title=form.get("title"),
         note=form.get("note"),
         tags=split_tags(form.get("tags", "")),
+        reuse=bool(form.get("reuse")),
     )
 
 

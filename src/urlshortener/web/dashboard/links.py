@@ -93,7 +93,8 @@ class LinkPages:
             return await self._list_page(request, principal, {**form, **dict(parse_qsl(form["fill"]))})
         try:
             request.app.state.limits.count_new_links(request.scope, principal)
-            link = await self._links.create(principal, read_new_link(form), self._public_url.own_hosts(request.scope))
+            own_hosts = self._public_url.own_hosts(request.scope)
+            link, _ = await self._links.create_or_reuse(principal, read_new_link(form), own_hosts)
         except InvalidRequest as error:
             return await self._list_page(request, principal, form, error)
         except Unavailable as error:
