@@ -23,13 +23,16 @@ PAGE = ROOT / "docs" / "one-server.md"
 
 _BACKUPS = "/var/backups/urlshortener"
 _MAX_SECONDS_TO_FIRST_CLICK = 600
+_COMMANDS = re.compile(r"^```bash\n(.*?)^```", re.S | re.M)
+
+_followed = set[str]()  # blocks of commands
 
 
 def _commands(heading: str) -> list[str]:
     """Return the commands below a heading of the page, block by block."""
     section = re.search(rf"^## {re.escape(heading)}\n(.*?)(?=^## |\Z)", PAGE.read_text(), re.S | re.M)
     assert section, heading
-    return re.findall(r"^```bash\n(.*?)^```", section[1], re.S | re.M)
+    return _COMMANDS.findall(section[1])
 
 
 def _build_wheel(folder: Path, version: str) -> None:
@@ -73,7 +76,9 @@ def _server(image: Path, name: str) -> Iterator[Machine]:
 
 def _follow(server: Machine, *headings: str) -> str:
     print(time.strftime("%X"), "; ".join(headings))
-    return server.run(*(block for heading in headings for block in _commands(heading)))
+    blocks = [block for heading in headings for block in _commands(heading)]
+    _followed.update(blocks)
+    return server.run(*blocks)
 
 
 def _click(server: Machine, *, expected_count: int) -> None:
@@ -124,6 +129,17 @@ def _miss_a_night(server: Machine) -> bytes:
     return server.read(server.run(f"ls {_BACKUPS}/*").split()[-1])
 
 
+def _upgrade_and_roll_back(server: Machine) -> None:
+    server.run("mv urlshortener-0.2.0-py3-none-any.whl wheel")
+    _follow(server, "Upgrade")
+    assert "urlshortener 0.1.0" in server.run("urlshortener --version")  # because the wheel is missing
+    server.run("mv wheel urlshortener-0.2.0-py3-none-any.whl")
+    for heading, version, count in (("Upgrade", "0.2.0", 4), ("Rollback", "0.1.0", 5)):
+        _follow(server, heading)
+        assert re.findall(r"url-shortener (\d\S+)", server.run("journalctl --unit urlshortener"))[-1] == version
+        _click(server, expected_count=count)
+
+
 def _restore(server: Machine, backup: bytes) -> None:
     server.write("/root/backup.tar.gz", backup)
     _follow(server, "Restore a backup")
@@ -143,15 +159,13 @@ def test_the_page_leads_from_a_fresh_debian_to_postgresql_and_redis_on_another_o
         _install(old)
         _check_hardening(old)
         key = old.run("urlshortener keys create newsletter").strip()
+        assert "https://s.example/ui/invitation/" in old.run("urlshortener invite you@example.org --role admin")
         _monitor(old)
         _follow(old, "Daily backups")
         _click(old, expected_count=2)
         nightly_backup = _miss_a_night(old)
         _click(old, expected_count=3)
-        for heading, version, count in (("Upgrade", "0.2.0", 4), ("Rollback", "0.1.0", 5)):
-            _follow(old, heading)
-            assert re.findall(r"url-shortener (\d\S+)", old.run("journalctl --unit urlshortener"))[-1] == version
-            _click(old, expected_count=count)
+        _upgrade_and_roll_back(old)
         old.run("systemctl kill --signal=KILL urlshortener")
         old.wait_for("curl -sf https://$domain/ready")
         _click(old, expected_count=6)
@@ -171,4 +185,5 @@ def test_the_page_leads_from_a_fresh_debian_to_postgresql_and_redis_on_another_o
         _click(new, expected_count=8)
         new.reboot()
         _click(new, expected_count=9)
-        new.run("urlshortener doctor")
+        new.run("PATH=/usr/bin:/bin /usr/local/bin/urlshortener doctor")  # as cron runs it
+    assert _followed == set(_COMMANDS.findall(PAGE.read_text()))
