@@ -7,9 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.local_servers.postgresql import Postgresql
+from tests.local_servers.redis import Redis
 from urlshortener.bootstrap import backends
 from urlshortener.cli import move
-from urlshortener.errors import ConfigError, InvalidRequest
+from urlshortener.errors import ConfigError, InvalidRequest, StoreUnavailable
 from urlshortener.settings import Settings
 
 
@@ -41,6 +43,19 @@ async def test_a_target_folder_that_cannot_be_used_is_named(tmp_path: Path) -> N
         (tmp_path / name).touch()
     with pytest.raises(ConfigError, match="new is not a folder"):
         await _move(tmp_path)
+
+
+async def test_a_server_that_rejects_the_password_is_named(
+    tmp_path: Path, postgresql: Postgresql, redis_server: Redis
+) -> None:
+    for name in ("links.db", "stats.db"):
+        (tmp_path / name).touch()
+    address = f"{postgresql.host}:{postgresql.port}"
+    with pytest.raises(StoreUnavailable, match=f"PostgreSQL {address} .*password"):
+        await _move(tmp_path, f"LINKS_URL=postgresql://{postgresql.user}:wrong@{address}/postgres")
+    address = f"{redis_server.host}:{redis_server.port}"
+    with pytest.raises(StoreUnavailable, match=f"Redis {address} .*password"):
+        await _move(tmp_path, f"STATS_URL=redis://:wrong@{address}")
 
 
 async def test_a_database_of_a_newer_version_is_not_moved(tmp_path: Path) -> None:

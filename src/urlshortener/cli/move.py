@@ -2,18 +2,23 @@
 
 import argparse
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from urlshortener.bootstrap import backends
 from urlshortener.bootstrap.move import find_different_secrets, move
-from urlshortener.errors import ConfigError
+from urlshortener.errors import ConfigError, StoreUnavailable
 from urlshortener.settings import Settings, find_misspelled
 
 
 async def run(settings: Settings, arguments: argparse.Namespace) -> int:
     """Copy the data, and print what was copied and what is left to do."""
     target = Settings.read(_read_settings(arguments.to))
-    copied = await move(settings, target, _show_progress)
+    try:
+        copied = await move(settings, target, _show_progress)
+    except StoreUnavailable as error:
+        reasons = [*await _find_unreachable(settings), *await _find_unreachable(target)]
+        raise StoreUnavailable(" ".join([str(error), *reasons])) from error
     if sys.stderr.isatty():
         print(file=sys.stderr)
     print("Everything was copied, and the copy was compared:")
@@ -23,6 +28,18 @@ async def run(settings: Settings, arguments: argparse.Namespace) -> int:
         print(f"Set {name} of the new service to the previous value. Otherwise, {effect}.")
     print("You can start the new service now. The previous databases are unchanged: do not start a service on them.")
     return 0
+
+
+async def _find_unreachable(settings: Settings) -> Sequence[str]:
+    """Return a sentence for each database server that does not answer, with the reason."""
+    reasons: dict[str, str] = {}
+    if settings.links_url.scheme != "sqlite":
+        databases, _, _ = await backends.inspect_databases(settings)
+        reasons |= {f"PostgreSQL {host.host}": host.away for host in databases}
+    if settings.stats_url.scheme != "sqlite":
+        servers, _ = await backends.inspect_redis(settings)
+        reasons |= {f"Redis {host.host}": host.away for host in servers}
+    return [f"{server} does not answer: {reason}." for server, reason in reasons.items() if reason]
 
 
 def _read_settings(path: Path) -> Mapping[str, str]:
