@@ -1,5 +1,6 @@
 """If `urlshortener run` cannot start, one line names the cause and says what to do."""
 
+import asyncio
 import contextlib
 import os
 import pwd
@@ -16,7 +17,9 @@ import pytest
 from tests.end_to_end.systems import Process
 from tests.local_servers.ports import free_port
 from urlshortener.bootstrap import backends, folder_checks, local_secrets
+from urlshortener.cli import doctor
 from urlshortener.errors import ConfigError
+from urlshortener.findings import Level
 from urlshortener.settings import Settings
 
 _RUN = (sys.executable, "-m", "urlshortener", "run")
@@ -100,6 +103,15 @@ def test_the_advice_for_a_private_folder_is_about_the_folder_and_not_the_databas
         folder_checks.check_files(Path("/root/data/links.db"))
 
 
+async def test_doctor_names_the_owner_of_a_private_folder(tmp_path: Path) -> None:
+    await doctor.examine(Settings.read({"DATA_DIR": str(tmp_path)}))  # imports modules that the user may not read
+    with _without_root() as user:
+        findings = await doctor.examine(Settings.read({"DATA_DIR": "/root"}))
+    errors = [finding.description for finding in findings if finding.level is Level.ERROR]
+    assert errors
+    assert all(f"/root belongs to root, but this process runs as {user}" in error for error in errors), errors
+
+
 def test_a_file_in_place_of_the_folder_is_named(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     assert f"{tmp_path}/file is not a folder" in _error(tmp_path / "file")
@@ -136,3 +148,6 @@ def test_a_database_that_needs_a_newer_version_is_named(tmp_path: Path, change: 
     with contextlib.closing(sqlite3.connect(tmp_path / "links.db")) as database:
         database.executescript(f"PRAGMA legacy_alter_table=ON; {change}; UPDATE alembic_version SET version_num='9999'")
     assert "schema 9999 of a newer version" in _error(tmp_path)
+    assert "schema 9999 of a newer version" in str(
+        asyncio.run(doctor.examine(Settings.read({"DATA_DIR": str(tmp_path)})))
+    )

@@ -51,6 +51,7 @@ def test_a_service_moves_to_servers_and_back(
     try:
         system = _started(second)
         assert "links_not_used" in second.log_tail()
+        assert "has links that are not used" in second.ask("doctor").stdout
         second.stop()
         moved = first.ask("move", "--to", str(tmp_path / "servers.env"))
         assert moved.returncode == 0, moved.stderr
@@ -59,6 +60,7 @@ def test_a_service_moves_to_servers_and_back(
         assert (again.returncode, "already in use" in again.stderr) == (1, True)
         second.start()
         assert "links_not_used" not in second.log_tail(5)
+        assert "not used" not in second.ask("doctor").stdout
         assert access_count(system, kept) == 3
         follow_links(system, [kept] * 2)
         second.stop()

@@ -10,10 +10,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+from sqlalchemy.ext.asyncio import AsyncConnection
 
 from tests.links.stores import draft, opened, sqlite_store
 from urlshortener.database import sqlite
-from urlshortener.errors import ConfigError
+from urlshortener.errors import ConfigError, StoreUnavailable
 from urlshortener.links.link import Link
 
 _CREATE_LINKS_UNTIL_KILLED = """
@@ -72,6 +73,19 @@ async def test_a_folder_that_cannot_be_created_is_a_configuration_error(tmp_path
         sqlite_store(tmp_path / "file" / "links.db")
     with pytest.raises(ConfigError, match="LINKS_URL"):
         await sqlite.migrate(tmp_path / "file" / "links.db")
+
+
+async def test_a_full_disk_is_named(tmp_path: Path) -> None:
+    async def fill(connection: AsyncConnection) -> None:
+        await connection.exec_driver_sql("PRAGMA max_page_count=1")  # SQLite reports this limit like a full disk
+        await connection.exec_driver_sql("CREATE TABLE filler AS SELECT zeroblob(1000000)")
+
+    database = sqlite.SqliteDatabase(tmp_path / "links.db")
+    try:
+        with pytest.raises(StoreUnavailable, match=r"disk .* is full"):
+            await database.write(fill)
+    finally:
+        await database.close()
 
 
 async def test_created_links_survive_a_kill(tmp_path: Path) -> None:

@@ -23,7 +23,7 @@ def check_files(database: Path) -> None:
                 number = errno.EROFS if os.statvfs(file).f_flag & os.ST_RDONLY else errno.EACCES
                 raise OSError(number, os.strerror(number))
         except OSError as error:
-            raise ConfigError(explain(error, file if os.access(file, os.F_OK) else file.parent)) from None
+            raise ConfigError(explain_file(error, file)) from None
 
 
 def try_to_write(folder: Path, size: int = _TRIAL_BYTES) -> None:
@@ -36,6 +36,11 @@ def try_to_write(folder: Path, size: int = _TRIAL_BYTES) -> None:
             os.fsync(file.fileno())
     except OSError as error:
         raise ConfigError(explain(error, folder)) from None
+
+
+def explain_file(error: OSError, file: Path) -> str:
+    """Like `explain`, but describe the folder if this user cannot see the file in it."""
+    return explain(error, file if os.access(file, os.F_OK) else file.parent)
 
 
 def explain(error: OSError, path: Path) -> str:

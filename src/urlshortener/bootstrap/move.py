@@ -15,8 +15,11 @@ from urlshortener.database.copy_tables import check_known_schema, check_unused, 
 from urlshortener.errors import InvalidRequest, StoreUnavailable, Unavailable
 from urlshortener.events.spool.diagnostics import inspect
 from urlshortener.links.repository import LinkRepository
+from urlshortener.messages import Message
 from urlshortener.settings import Settings
 from urlshortener.telemetry import LOG
+
+UNUSED_LINKS_ADVICE = Message("To copy them to LINKS_URL, stop the service and run `urlshortener move`.")
 
 _LINKS_AT_ONCE = 500
 
@@ -84,7 +87,8 @@ async def _count_waiting_events(settings: Settings) -> None:
         if waiting := max(host.messages for host in hosts):
             raise InvalidRequest(f"{waiting} messages wait in RabbitMQ. Run analytics-service until all are counted.")
     if inspect(settings.spool_dir).epochs:
-        raise InvalidRequest(f"{settings.spool_dir} has events that are not counted. Run `urlshortener doctor`.")
+        advice = "Stop the service. If it is not running, run `urlshortener doctor`."
+        raise InvalidRequest(f"{settings.spool_dir} has events that are not counted. {advice}")
 
 
 async def _archive_closed_days(analytics: AnalyticsRepository, database: Database) -> None:
@@ -143,18 +147,23 @@ def _secret(settings: Settings, name: str) -> str:
 
 async def warn_about_unused_links(settings: Settings, links: LinkRepository) -> None:
     """Log an error if a service starts without links, while DATA_DIR has a SQLite file with links."""
+    if path := await find_unused_links(settings, links):
+        LOG.error("links_not_used", extra={"path": str(path), "hint": UNUSED_LINKS_ADVICE})
+
+
+async def find_unused_links(settings: Settings, links: LinkRepository) -> Path | None:
+    """Return the SQLite file in DATA_DIR if it has links, while the database in LINKS_URL has none."""
     path = settings.data_dir / "links.db"
     if settings.links_url.scheme == "sqlite" or not path.exists():
-        return
+        return None
     from urlshortener.database.sqlite import SqliteDatabase  # noqa: PLC0415 (only needed in this rare case)
 
     with contextlib.suppress(Unavailable):
         if (await links.page(1)).links:
-            return
+            return None
         unused = SqliteDatabase(path, is_shared=True)
         try:
-            if not await is_empty(unused):
-                advice = "To copy them to LINKS_URL, stop the service and run `urlshortener move`."
-                LOG.error("links_not_used", extra={"path": str(path.absolute()), "hint": advice})
+            return None if await is_empty(unused) else path.absolute()
         finally:
             await unused.close()
+    return None

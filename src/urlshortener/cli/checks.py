@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from urlshortener.analytics.repository import Gap
-from urlshortener.bootstrap import backends
+from urlshortener.bootstrap import backends, move
 from urlshortener.cli.reconcile import find_gaps
 from urlshortener.events.spool import diagnostics as spool_diagnostics
 from urlshortener.findings import Finding, error, note, ok
@@ -57,7 +57,21 @@ async def check_links(settings: Settings) -> list[Finding]:
         )
         advice = Message("Start the primary, or wait until the failover is complete.")
         findings.append(error("PostgreSQL", description, advice))
+    elif primaries[0].schema == expected_schema:
+        findings += await _check_unused_links(settings)
     return findings + [_check_read_host(host) for host in read_hosts]
+
+
+async def _check_unused_links(settings: Settings) -> list[Finding]:
+    links = backends.open_links(settings, backends.open_database(settings))
+    try:
+        path = await move.find_unused_links(settings, links)
+    finally:
+        await links.close()
+    if path is None:
+        return []
+    description = Message("%(file)s has links that are not used", file=path)
+    return [error(Message("links"), description, move.UNUSED_LINKS_ADVICE)]
 
 
 def _no_answer(reason: str) -> Message:

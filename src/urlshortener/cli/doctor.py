@@ -9,10 +9,12 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from concurrent.futures import Future
+from pathlib import Path
 from threading import Thread
 from typing import Any
 
 from urlshortener.analytics.repository import AnalyticsRepository
+from urlshortener.bootstrap import folder_checks
 from urlshortener.cli import checks, machine_checks, public_url_check
 from urlshortener.cli.explain_count import explain_count
 from urlshortener.errors import ConfigError, Unavailable
@@ -109,5 +111,7 @@ async def _limited(subject: str, check: Awaitable[list[Finding]], max_seconds: f
     except Unavailable as problem:
         return [error(subject, problem.message, Message("See the findings about the servers above."))]
     except (OSError, TimeoutError) as problem:
+        if isinstance(problem, PermissionError) and problem.filename:
+            return [error(subject, folder_checks.explain_file(problem, Path(problem.filename)))]
         description = Message("the check failed (%(reason)s)", reason=type(problem).__name__)
         return [error(subject, description, Message("Try again, and check this machine."))]

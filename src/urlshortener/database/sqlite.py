@@ -91,11 +91,11 @@ async def migrate(path: Path) -> MigrationOutcome:
 
 
 async def find_schema(path: Path) -> str | None:
-    """Return the schema revision of the file, or None if it has no tables."""
+    """Return the schema revision of the file, or None if it has no tables. Raises ConfigError if it is unusable."""
     engine = _engine(path, 1, BUSY_SECONDS, "PRAGMA query_only=ON")
     try:
         async with engine.connect() as connection:
-            return await connection.run_sync(migrations.current)
+            return await connection.run_sync(migrations.check)
     except DBAPIError as error:
         _raise_if_damaged(path, error)
         raise _unavailable(error) from error
@@ -398,5 +398,8 @@ def _lock_at_begin(engine: AsyncEngine) -> None:
 
 def _unavailable(error: Exception) -> StoreUnavailable:
     reason = error.orig if isinstance(error, DBAPIError) else error
-    LOG.error("database_unavailable", extra={"reason": getattr(reason, "sqlite_errorname", type(reason).__name__)})
+    name = getattr(reason, "sqlite_errorname", type(reason).__name__)
+    LOG.error("database_unavailable", extra={"reason": name})
+    if name == "SQLITE_FULL":
+        return StoreUnavailable(Message("The disk of the links database is full."))
     return StoreUnavailable(Message("The links database does not answer."))

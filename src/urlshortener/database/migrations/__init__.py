@@ -53,6 +53,14 @@ def current(connection: Connection) -> str | None:
     return connection.execute(text("SELECT version_num FROM alembic_version")).scalar()
 
 
+def check(connection: Connection) -> str | None:
+    """Return the revision, like `current`. Raise ConfigError if it is a newer one that this version cannot use."""
+    revision = current(connection)
+    if revision is not None and revision not in _revisions():
+        _check_newer_schema(connection, revision)
+    return revision
+
+
 def upgrade(connection: Connection) -> MigrationOutcome:
     """Create the schema, or upgrade it by one revision, in the caller's transaction.
 
@@ -62,9 +70,9 @@ def upgrade(connection: Connection) -> MigrationOutcome:
     that adds columns takes such a lock, and keeps it until the end of its transaction. The caller must prevent
     concurrent migrations.
     """
-    before = current(connection)
+    before = check(connection)
     if before is not None and before not in _revisions():
-        _check_newer_schema(connection, before)
+        LOG.warning("schema_is_newer", extra={"schema": before})
         return MigrationOutcome(before, before, database_is_newer=True)
     if before == newest():
         return MigrationOutcome(before, before)
@@ -95,4 +103,3 @@ def _check_newer_schema(connection: Connection, revision: str) -> None:
                 f"The links database has schema {revision} of a newer version, which this version cannot use. "
                 "Install the newer version again, or restore a backup from before the upgrade."
             )
-    LOG.warning("schema_is_newer", extra={"schema": revision})
