@@ -78,7 +78,8 @@ async def test_the_response_does_not_tell_whether_a_person_exists(visitor: httpx
     )
     responses = [await visitor.post("/ui/sign-in", data=form) for form in forms]
     assert "The e-mail address or the password is wrong." in responses[0].text
-    assert len({(each.status_code, each.text) for each in responses}) == 1
+    pages = [each.text.replace(form.get("email", ""), "") for form, each in zip(forms, responses, strict=True)]
+    assert len({each.status_code for each in responses}) == len(set(pages)) == 1, "only the typed address differs"
     assert not visitor.cookies
 
 
@@ -95,6 +96,13 @@ async def test_members_of_other_spaces_learn_why_they_cannot_sign_in(
     response = await visitor.post("/ui/sign-in", data={"email": ANA, "password": PASSWORD})
     assert response.status_code == 403
     assert "You are not a member of the space that these pages show." in response.text
+
+
+async def test_after_a_wrong_password_the_form_keeps_the_address(visitor: httpx.AsyncClient, people: People) -> None:
+    await sign_in(visitor, people, Role.VIEWER)
+    page = await visitor.post("/ui/sign-in", data={"email": ANA, "password": "battery staple"})
+    assert f'value="{ANA}"' in page.text
+    assert "battery staple" not in page.text
 
 
 async def test_after_many_wrong_passwords_a_network_cannot_sign_in(visitor: httpx.AsyncClient, people: People) -> None:

@@ -116,14 +116,19 @@ class SignIn:
     async def _show_form(self, request: Request) -> Response:
         return await self._form_page(request.query_params.get("next"))
 
-    async def _form_page(self, next_page: str | None, error: str = "", status: int = 200) -> Response:
+    async def _form_page(self, next_page: str | None, error: str = "", status: int = 200, email: str = "") -> Response:
         """The sign-in page. It asks for a password only if somebody may have one."""
         try:
             has_passwords = await self._people.has_passwords()
         except Unavailable:
             has_passwords = True
         return render(
-            "sign_in.html", status=status, next=_page_after(next_page), error=error, has_passwords=has_passwords
+            "sign_in.html",
+            status=status,
+            next=_page_after(next_page),
+            error=error,
+            email=email,
+            has_passwords=has_passwords,
         )
 
     async def _submit_form(self, request: Request) -> Response:
@@ -145,7 +150,7 @@ class SignIn:
                 if "key" in form
                 else Message("The e-mail address or the password is wrong.")
             )
-            return await self._form_page(form.get("next"), error)
+            return await self._form_page(form.get("next"), error, email=form.get("email", ""))
         limits.undo_sign_in(request.scope, email)
         return self._signed_in(request, token, _page_after(form.get("next")))
 
