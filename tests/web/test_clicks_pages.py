@@ -110,3 +110,11 @@ async def test_an_unknown_country_is_explained(
     assert "no known country" not in public
     assert "no known country" in private and "TRUSTED_PROXIES" in private
     assert "no known country" in both and "TRUSTED_PROXIES" not in both
+
+
+async def test_an_error_page_names_the_cause_and_leads_back_to_the_links(campaign: httpx.AsyncClient) -> None:
+    path = "/ui/clicks?from=2027-11-18&to=2027-11-19"
+    detail = (await campaign.get(path)).json()["detail"]
+    page = await campaign.get(path, headers={"Accept": "text/html"})
+    assert f"{detail} All links" in text_of(page)
+    assert 'href="/ui"' in page.text

@@ -10,6 +10,7 @@ from starlette.responses import HTMLResponse, Response
 
 from urlshortener.messages import Message
 from urlshortener.web.brand import Brand
+from urlshortener.web.dashboard import HOME
 from urlshortener.web.negotiation import preferences
 from urlshortener.web.translation import ENGLISH, load_catalogue, load_templates, use_language
 
@@ -79,9 +80,16 @@ def _policy(style: str, has_logo: bool) -> str:
 
 
 def problem_page(status: int, code: str, language: str) -> str:
-    """Return the page for a problem. Its texts are in `_PROBLEMS`."""
+    """Return the page that a visitor sees for a problem. Its texts are in `_PROBLEMS`."""
     title, text = _PROBLEMS.get(code) or _PROBLEMS.get(status, _OTHER_PROBLEM)
-    return _render("problem.html", language, title=title, text=text, status=status)
+    return _render("problem.html", language, title=title, text=text, status=status, home="")
+
+
+def dashboard_problem_page(status: int, detail: str, language: str) -> str:
+    """Return the page for a problem in the dashboard. It names the cause, and leads back to the list of links."""
+    title, text = _PROBLEMS.get(status, _OTHER_PROBLEM)
+    text = text if status == 403 else detail  # the detail of a 403 does not say what to do
+    return _render("problem.html", language, title=title, text=text, status=status, home=HOME)
 
 
 def preview_page(code: str, target: str, language: str) -> str:

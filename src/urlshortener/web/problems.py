@@ -151,7 +151,10 @@ def render_problem(request: Request, problem: Problem) -> Response:
     """Like `problem_response`, for callers that cannot wait. The first page in a language blocks the event loop."""
     headers = {**_NO_STORE, **problem.headers}
     if _gets_page(request):
-        html = pages.problem_page(problem.status, problem.code, language_of(request))
+        if is_dashboard(request.scope["path"]):
+            html = pages.dashboard_problem_page(problem.status, problem.detail, language_of(request))
+        else:
+            html = pages.problem_page(problem.status, problem.code, language_of(request))
         return pages.page(html, problem.status, {**headers, "Vary": "Accept, Accept-Language"})
     if not request.scope["path"].startswith("/api/"):
         headers["Vary"] = "Accept"
