@@ -118,3 +118,12 @@ async def test_an_error_page_names_the_cause_and_leads_back_to_the_links(campaig
     page = await campaign.get(path, headers={"Accept": "text/html"})
     assert f"{detail} All links" in text_of(page)
     assert 'href="/ui"' in page.text
+
+
+async def test_the_page_explains_why_a_test_with_curl_is_not_in_the_graph(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    assert "curl" not in text_of(await browser.get("/ui/links/cat"))
+    await stats.record([access_event("cat", 0, clock.at, user_agent="curl/8.14.1")])
+    assert "programs such as curl" in text_of(await browser.get("/ui/links/cat"))
