@@ -1,9 +1,12 @@
 """The page for API keys, requested like from a browser without JavaScript."""
 
+import html
 import re
+import shlex
 
 import httpx
 
+from tests.web.conftest import API_KEY
 from tests.web.test_dashboard import text_of
 
 
@@ -26,3 +29,14 @@ async def test_an_invalid_key_shows_the_form_again(browser: httpx.AsyncClient) -
     page = await browser.post("/ui/keys", data={"name": "a", "end": "soon"})
     assert "Choose a date first." in text_of(page)
     assert (await browser.post("/ui/keys", data={"revoke": "x"})).status_code == 422
+
+
+async def test_the_command_beside_a_new_key_creates_a_link(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    page = await browser.post("/ui/keys", data={"name": "Newsletter", "role": "editor"})
+    [command] = re.findall("<pre>(.*)</pre>", page.text)
+    _, url, _, key, _, content_type, _, body = shlex.split(html.unescape(command))
+    assert re.fullmatch(r"X-Api-Key: us_\w{37}", key)
+    headers = {"Content-Type": content_type.removeprefix("Content-Type: "), "X-Api-Key": API_KEY}  # its only key
+    assert (await shortener.post(url, headers=headers, content=body)).status_code == 201

@@ -48,17 +48,19 @@ class KeyPages:
             _, secret = await self._keys.create(principal, form.get("name", ""), role, end)
         except InvalidRequest as error:
             return await self._page(request, principal, form, error=error)
-        return await self._page(request, principal, {}, secret)
+        example = _example(self._public_url.of(request.scope), secret, role)
+        return await self._page(request, principal, {}, secret=secret, example=example)
 
     async def _page(
         self,
         request: Request,
         principal: Principal,
         form: Mapping[str, str],
+        *,
         secret: str = "",
+        example: str = "",
         error: InvalidRequest | None = None,
     ) -> Response:
-        origin = self._public_url.of(request.scope)
         return render(
             "keys.html",
             form={"name": "", "end": "", "role": Role.EDITOR, **form},
@@ -66,8 +68,16 @@ class KeyPages:
             secret=secret,
             keys=await self._keys.list(principal),
             roles=_ROLES,
-            origin=origin,
-            example=shlex.join(["curl", "-H", f"X-Api-Key: {secret}", f"{origin}/api/v1/urls"]),
+            origin=self._public_url.of(request.scope),
+            example=example,
             zone=reader_zone(request),
             now=self._now(),
         )
+
+
+def _example(origin: str, secret: str, role: Role) -> str:
+    """Return a command that creates a link with the key, or lists the links if the key may only read."""
+    command = ["curl", f"{origin}/api/v1/urls", "-H", f"X-Api-Key: {secret}"]
+    if role is not Role.VIEWER:
+        command += ["-H", "Content-Type: application/json", "-d", '{"url":"https://example.com/"}']
+    return shlex.join(command)
