@@ -52,6 +52,14 @@ async def test_an_admin_invites_a_colleague_who_chooses_a_password(browser: http
     assert (await browser.post(link, data={"password": PASSWORD})).status_code == 410
 
 
+async def test_the_page_confirms_a_changed_role(browser: httpx.AsyncClient) -> None:
+    page = await browser.post("/ui/people", data={"email": ANA, "role": "viewer"})
+    assert "Saved." not in text_of(page)
+    [person] = re.findall('name="change" value="([^"]*)"', page.text)
+    page = await browser.post("/ui/people", data={"change": person, "role": "editor"}, follow_redirects=True)
+    assert "Saved." in text_of(page)
+
+
 async def test_another_site_cannot_accept_an_invitation(visitor: httpx.AsyncClient, people: People) -> None:
     link = f"/ui/invitation/{await people.invite(ADMIN, ANA)}"
     response = await visitor.post(link, data={"password": PASSWORD}, headers={"Origin": "http://evil.example"})

@@ -33,7 +33,7 @@ class PeoplePages:
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show all people, and a form to invite one."""
-        return await self._page(principal, {})
+        return await self._page(principal, {}, saved=request.query_params.get("saved", ""))
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Invite or remove a person, or change their role."""
@@ -43,8 +43,9 @@ class PeoplePages:
             await self._people.remove(principal, parse_id(form["remove"]))
             return redirect(PEOPLE)
         if "change" in form and role:
-            await self._people.change_role(principal, parse_id(form["change"]), role)
-            return redirect(PEOPLE)
+            person_id = parse_id(form["change"])
+            await self._people.change_role(principal, person_id, role)
+            return redirect(f"{PEOPLE}?saved={person_id}")
         try:
             email = form.get("email", "")
             known = await self._people.find(email)  # with a new password, they keep their role
@@ -65,7 +66,9 @@ class PeoplePages:
         form: Mapping[str, str],
         link: str = "",
         invited: str = "",
+        *,
         error: InvalidRequest | None = None,
+        saved: str = "",  # the id of a person whose role has been changed
     ) -> Response:
         return render(
             "people.html",
@@ -73,6 +76,7 @@ class PeoplePages:
             errors=error_messages(error),
             link=link,
             invited=invited,
+            saved=saved,
             people=await self._people.list(principal),
             roles=_ROLES,
         )
