@@ -82,6 +82,12 @@ async def test_all_links_that_match_are_changed_in_steps_after_a_confirmation(
     assert await found(browser) == ["dog"]
 
 
+async def test_the_confirmation_names_the_filters(browser: httpx.AsyncClient) -> None:
+    path = "/ui/change?q=cat&tag=sale&domain=example.com&state=active"
+    page = await change(browser, path, action="delete", all="yes")
+    assert "Search: cat Tag: sale Leads to: example.com State: Active" in text_of(page)
+
+
 async def test_all_links_to_the_domain_of_a_link_are_disabled(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://shop.evil.example/", code="bad")
     await shorten(browser, "https://shop.evil.example/2", code="bad2")

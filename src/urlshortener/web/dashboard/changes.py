@@ -21,7 +21,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
 from urlshortener.web.dashboard.forms import read_fields
 from urlshortener.web.dashboard.link_form import error_messages, read_end, split_tags, with_scheme
-from urlshortener.web.dashboard.list_view import ListView
+from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import count_links, is_scripted, redirect, render
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
@@ -202,7 +202,7 @@ def _step(template: str, view: ListView, form: Mapping[str, str], total: int, st
     fields = {name: form.get(name, "") for name in ("action", "tag", "end", "expired_url", "zone")}
     title = translate(_ACTIONS[form["action"]][0], links=count_links(total), **fields | {"end": _day(fields["end"])})
     fields |= {"all": "yes", "total": str(total), **state}
-    response = render(template, title=title, fields=fields, total=total, view=view)
+    response = render(template, title=title, fields=fields, total=total, view=view, states=STATES)
     response.headers["HX-Push-Url"] = "false"  # the URL of the list remains
     return response
 
