@@ -91,8 +91,7 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
             sign_in(page, system)
             for path in pages:
                 page.goto(pages_of(system) + path)
-                for summary in page.locator("summary").all():
-                    summary.click()
+                page.evaluate("for (const each of document.querySelectorAll('details')) each.open = true")
                 found = Axe().run(page)
                 assert found.violations_count == 0, found.generate_report()
                 assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{page.url} is too wide"

@@ -11,7 +11,7 @@ from urlshortener.bootstrap import backends
 from urlshortener.cli.reconcile import find_gaps
 from urlshortener.events.spool import diagnostics as spool_diagnostics
 from urlshortener.findings import Finding, error, note, ok
-from urlshortener.messages import Message
+from urlshortener.messages import Message, plural
 from urlshortener.settings import Settings, find_misspelled
 
 if TYPE_CHECKING:
@@ -197,8 +197,12 @@ async def check_spool(settings: Settings) -> list[Finding]:
         if spool.bytes
         else ""
     )
-    description = Message(
-        "%(bytes)s bytes in %(epochs)s epochs%(age)s", bytes=spool.bytes, epochs=spool.epochs, age=age
+    description = plural(
+        "%(bytes)s bytes in %(num)s epoch%(age)s",
+        "%(bytes)s bytes in %(num)s epochs%(age)s",
+        spool.epochs,
+        bytes=spool.bytes,
+        age=age,
     )
     findings = [ok(subject, description)]
     if spool.bytes > _NEARLY_FULL * settings.spool_max_bytes or spool.free_bytes < settings.spool_max_bytes // 100:
