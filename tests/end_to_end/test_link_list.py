@@ -22,7 +22,10 @@ def open_list(page: Page, system: System, links: int) -> Any:
 def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
     with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
         rows = open_list(page, system, 2)
-        page.get_by_label("Shorten a link").blur()
+        expect(page.get_by_label("Shorten a link")).to_be_focused()
+        page.keyboard.press("/")
+        expect(page.get_by_label("Search")).to_be_focused()
+        page.keyboard.press("Escape")
         for key in "jjx":
             page.keyboard.press(key)
         expect(rows.nth(1).get_by_role("checkbox")).to_be_checked()
@@ -33,7 +36,7 @@ def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
         page.keyboard.press("t")
         page.keyboard.type("djx")  # in a field, keys are text
         expect(page.get_by_label("Tag", exact=True)).to_have_value("djx")
-        page.get_by_label("Tag", exact=True).blur()
+        page.keyboard.press("Escape")
         page.keyboard.press("Delete")
         expect(page.get_by_text(f"Deleted {code}")).to_be_visible()
         page.keyboard.press("u")
@@ -60,12 +63,15 @@ def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: S
 def test_the_keyboard_shortcuts_are_listed_and_can_be_switched_off(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         open_list(page, system, 1)
-        page.get_by_label("Shorten a link").blur()
+        page.get_by_label("Shorten a link").press_sequentially("a/?")
+        expect(page.get_by_label("Shorten a link")).to_have_value("a/?")
+        page.get_by_label("Shorten a link").clear()
         page.keyboard.press("?")
         expect(page.get_by_role("dialog", name="Keyboard shortcuts")).to_be_visible()
         _check(page)
         page.get_by_label("Use these shortcuts").uncheck()
         page.keyboard.press("Escape")
+        page.get_by_label("Shorten a link").blur()
         page.keyboard.press("n")
         expect(page.get_by_label("Shorten a link")).not_to_be_focused()
         page.reload()

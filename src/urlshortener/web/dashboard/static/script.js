@@ -213,7 +213,12 @@ function openShortcuts() {
 
 document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk".includes(event.key)) return;
-  if (event.target.closest("input:not([type=checkbox]), select, textarea, dialog") || !usesShortcuts()) return;
+  if (!usesShortcuts() || event.target.closest("dialog")) return;
+  if (event.target.matches("input:not([type=checkbox]), select, textarea")) {
+    if (event.key === "Escape" && document.getElementById("shortcuts")) event.target.blur();
+    // The empty box has the focus when the list appears. No URL begins with these keys.
+    if (!event.target.matches(".shorten #url:placeholder-shown") || !"/?".includes(event.key)) return;
+  }
   const actions = { "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1) };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
   if (isDone) event.preventDefault(); // do not type the key into the field that now has the focus
