@@ -135,7 +135,8 @@ def test_a_person_finds_out_where_clicks_come_from(chromium: Browser, system: Sy
         expect(page.get_by_role("link", name="Remove the filter Chrome")).to_be_visible()
         expect(clicks_by_people(page)).to_have_text("2")
         page.get_by_role("link", name="Why is it this number?").click()
-        expect(page.get_by_text("All clicks that have reached")).to_be_visible()
+        expect(page.get_by_text("All clicks that have reached")).to_be_in_viewport()
+        expect(clicks_by_people(page)).to_be_in_viewport()
         page.reload()  # the address contains all of this
         expect(page.get_by_role("link", name="Remove the filter Chrome")).to_be_visible()
         with page.expect_download() as download:
