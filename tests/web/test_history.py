@@ -102,14 +102,15 @@ async def test_the_page_of_a_link_describes_its_changes(browser: httpx.AsyncClie
     page = await browser.get("/ui/links/cat")
     assert "<b>" not in page.text.partition('id="history"')[2]
     assert text_of(page).rpartition("History ")[2].partition(" English")[0] == (
-        "2026-11-23 11:06 ana@example.org changed the forwarding of tracking parameters "
+        "Nov 23, 2026, 11:06 ana@example.org changed the forwarding of tracking parameters "
         "from “Pass on if the page has none” to “Never pass on”; turned on forwarding to subpages "
-        "2026-11-23 11:05 ana@example.org set the note to “never”; changed the tags from “pets” to “cats, pets” "
-        "2026-11-23 11:04 ana@example.org set the end to 2030-11-23 11:00 "
-        "2026-11-23 11:03 ana@example.org enabled the link; removed the title “Cat” "
-        "2026-11-23 11:02 ana@example.org disabled the link; set the title to “Cat” "
-        "2026-11-23 11:01 ana@example.org changed the target from https://example.com/ to https://example.org/%3Cb%3E "
-        "2026-11-23 11:00 ana@example.org created the link"
+        "Nov 23, 2026, 11:05 ana@example.org set the note to “never”; changed the tags from “pets” to “cats, pets” "
+        "Nov 23, 2026, 11:04 ana@example.org set the end to Nov 23, 2030, 11:00 "
+        "Nov 23, 2026, 11:03 ana@example.org enabled the link; removed the title “Cat” "
+        "Nov 23, 2026, 11:02 ana@example.org disabled the link; set the title to “Cat” "
+        "Nov 23, 2026, 11:01 ana@example.org changed the target "
+        "from https://example.com/ to https://example.org/%3Cb%3E "
+        "Nov 23, 2026, 11:00 ana@example.org created the link"
     )
 
 

@@ -16,7 +16,7 @@ async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncCl
     page = await browser.get("/ui/keys")
     assert "us_" not in page.text
     assert 'href="http://s.example/docs"' in page.text
-    assert "Newsletter · Only read created 2026-11-23 by admin, never used, ends 2031-01-01" in text_of(page)
+    assert "Newsletter · Only read created Nov 23, 2026 by admin, never used, ends Jan 1, 2031" in text_of(page)
     [key] = re.findall('name="revoke" value="([^"]*)"', page.text)
     assert (await browser.post("/ui/keys", data={"revoke": key})).status_code == 303
     assert "Newsletter" not in text_of(await browser.get("/ui/keys"))

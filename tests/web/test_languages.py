@@ -44,7 +44,7 @@ def test_the_best_available_language_is_chosen(header: bytes, language: str) -> 
 @pytest.mark.parametrize(
     ("language", "expected"),
     [
-        ("en", ["1 link", "1,234 links", "2020-03-02 08:30", "Austria"]),
+        ("en", ["1 link", "1,234 links", "Mar 2, 2020, 08:30", "Austria"]),
         ("de", ["1 Link", "1.234 Links", "02.03.2020, 08:30", "Österreich"]),
         ("ja", ["1件のリンク", "1,234件のリンク", "2020/03/02 08:30", "オーストリア"]),
     ],

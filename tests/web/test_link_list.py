@@ -35,11 +35,11 @@ async def test_the_list_shows_the_clicks_of_each_link(
     await stats.record([*events, access_event("cat", 3, clock.at, user_agent="curl/8.0")])
     await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 5, "8b": 1}})
     page = text_of(await browser.get("/ui"))
-    assert "7 in 30 days 3 by QR code 3 clicks Last click: 2026-11-23" in page
+    assert "7 in 30 days 3 by QR code 3 clicks Last click: Nov 23, 2026" in page
     assert "3 in 7 days 3 by QR code" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
     assert 'href="/ui/links/cat?why=1#why"' in (await browser.get("/ui")).text
-    assert "dog 2026-11-23 example.com/ 0 clicks" in page
+    assert "dog Nov 23, 2026 example.com/ 0 clicks" in page
 
 
 @pytest.mark.parametrize("is_slow", [True, False])

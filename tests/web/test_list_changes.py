@@ -61,7 +61,7 @@ async def test_links_remain_selected_after_a_change(browser: httpx.AsyncClient) 
 
 async def test_links_end_after_the_chosen_day(browser: httpx.AsyncClient) -> None:
     await change(browser, action="set_end", end="2026-12-24", zone="Asia/Tokyo", code="dog")
-    assert "until 2026-12-24 15:00" in text_of(await browser.get("/ui"))
+    assert "until Dec 24, 2026, 15:00" in text_of(await browser.get("/ui"))
     await change(browser, action="remove_end", code="dog")
     assert "until" not in text_of(await browser.get("/ui"))
 

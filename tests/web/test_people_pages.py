@@ -213,7 +213,7 @@ async def test_admins_change_roles_and_remove_people(browser: httpx.AsyncClient,
 async def test_a_session_can_be_ended_from_another_browser(browser: httpx.AsyncClient) -> None:
     here = dict(browser.cookies)
     page = await browser.get("/ui/sessions")
-    assert "Firefox, Linux this browser signed in 2026-11-23 10:00" in text_of(page)
+    assert "Firefox, Linux this browser signed in Nov 23, 2026, 10:00" in text_of(page)
     [own] = re.findall('name="end" value="([^"]*)"', page.text)
     await browser.post("/ui/sessions", data={"end": own})
     browser.cookies.update(here)

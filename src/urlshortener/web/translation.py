@@ -37,9 +37,9 @@ LANGUAGES = {ENGLISH: "English", "de": "Deutsch", "ja": "日本語"}
 COOKIE = "language"
 
 # Translators: a date pattern, see https://babel.pocoo.org/en/latest/dates.html#pattern-syntax
-_DATE = Message("yyyy-MM-dd")
+_DATE = Message("MMM d, y")
 # Translators: a date pattern
-_DATE_AND_TIME = Message("yyyy-MM-dd HH:mm")
+_DATE_AND_TIME = Message("MMM d, y, HH:mm")
 
 _LANGUAGE = ContextVar("language", default=ENGLISH)
 
