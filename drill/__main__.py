@@ -27,6 +27,7 @@ follow   curl -i http://{proxy}:8080/hello
 count    curl http://{proxy}:8081/api/v1/analytics/hello -H 'X-Api-Key: {key}'
 inspect  (set -a; . {settings}; {bin}/urlshortener doctor hello)
 kill     kill -9 PIDS, with the process ids of a server from the list above; it is restarted automatically
+         The other two nodes take over. To see clicks wait, kill all RabbitMQ nodes: kill -9 {brokers}
 
 Ctrl-C stops the cluster.
 """
@@ -73,7 +74,8 @@ def _cluster(minutes: float, rate: int) -> int:
         settings.touch(mode=0o600)
         settings.write_text("".join(f"{name}='{value}'\n" for name, value in cluster.settings.items()))
         places = {"proxy": PROXIES[0], "settings": settings, "bin": Path(sys.executable).parent}
-        print(_EXAMPLES.format(key=API_KEY, page=_sign_in_link(cluster), **places), flush=True)
+        brokers = " ".join(str(pid) for broker in cluster.rabbitmq for pid in broker.pids)
+        print(_EXAMPLES.format(key=API_KEY, page=_sign_in_link(cluster), brokers=brokers, **places), flush=True)
         clicks = SteadyClicks(rate, PROXIES)
         if rate > 0:
             clicks.start()
