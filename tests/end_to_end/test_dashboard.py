@@ -224,6 +224,16 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
         expect(listed).to_have_count(2)
 
 
+def test_the_focus_moves_to_the_heading_of_a_new_page_or_to_a_new_key(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="API keys").press("Enter")
+        expect(page.get_by_role("heading", name="API keys")).to_be_focused()
+        page.get_by_label("Who uses the key?").fill("Screen reader")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("region", name="New key")).to_be_focused()
+
+
 def test_the_result_of_saving_is_visible_without_scrolling(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
@@ -319,6 +329,7 @@ def test_an_outage_shows_an_error_and_keeps_the_page(chromium: Browser, system: 
 def test_an_invited_admin_invites_a_colleague(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page, new_page(chromium) as other:
         page.goto(pages_of(system) + invite(system, "ana@example.org", "--role", "admin"))
+        expect(page.get_by_label("New password")).to_be_focused()
         page.get_by_label("New password").fill("correct horse")
         page.get_by_role("button", name="Save and sign in").click()
         page.get_by_role("link", name="People").click()

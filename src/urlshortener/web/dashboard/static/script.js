@@ -82,9 +82,15 @@ document.addEventListener("htmx:afterSettle", (event) => {
   if (event.detail.pathInfo?.anchor === "url") document.getElementById("url")?.focus();
 });
 
-// After Enter in the first field, the confirmation may be outside the window.
 document.addEventListener("htmx:afterSettle", (event) => {
-  if (event.detail.boosted) document.getElementById("saved")?.scrollIntoView({ block: "nearest" });
+  if (!event.detail.boosted) return;
+  const saved = document.getElementById("saved");
+  saved?.scrollIntoView({ block: "nearest" }); // after Enter in the first field, it may be outside the window
+  // A screen reader notices that htmx has replaced the page only if the focus moves.
+  const start = saved ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
+  if (!start || document.activeElement !== document.body) return;
+  start.tabIndex = -1;
+  start.focus({ preventScroll: true });
 });
 
 // Clicks
@@ -208,6 +214,7 @@ function goToLink(step) {
 function openShortcuts() {
   const list = document.getElementById("shortcuts");
   list?.showModal();
+  list?.querySelector("button").focus(); // with `autofocus`, browsers would try this when the page appears
   return Boolean(list);
 }
 
