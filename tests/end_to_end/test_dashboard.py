@@ -202,6 +202,16 @@ def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: 
         expect(state).to_have_text("ok")
 
 
+def test_the_live_page_can_be_paused(chromium: Browser, system: System) -> None:
+    is_sent = "page => page.dispatchEvent(new CustomEvent('htmx:beforeRequest', { bubbles: true, cancelable: true }))"
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/live")
+        for is_checked in (False, True):
+            page.get_by_label("Update the numbers").set_checked(is_checked)
+            assert page.evaluate(f"({is_sent})(document.getElementById('live'))") is is_checked
+
+
 def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)

@@ -96,11 +96,12 @@ document.addEventListener("htmx:afterSettle", (event) => {
 // Clicks
 
 const clicks = () => document.getElementById("clicks");
+const isUpdating = () => !document.hidden && document.getElementById("updating").checked;
 
 // Refresh the clicks only while somebody looks at them, and not while the focus or a selected text is in them.
 function mayRefresh() {
   const isSelected = !getSelection().isCollapsed && clicks().contains(getSelection().anchorNode);
-  return !document.hidden && document.getElementById("live").checked && !isSelected && !clicks().querySelector(":focus-visible");
+  return isUpdating() && !isSelected && !clicks().querySelector(":focus-visible");
 }
 
 document.addEventListener("htmx:beforeRequest", (event) => {
@@ -275,9 +276,9 @@ if (knownZone() !== zone) {
   if (knownZone() === zone) location.reload();
 }
 
-// The page "Live" updates itself only while it is visible.
+// The page "Live"
 document.addEventListener("htmx:beforeRequest", (event) => {
-  if (event.target.id === "live" && document.hidden) event.preventDefault();
+  if (event.target.id === "live" && !isUpdating()) event.preventDefault();
 });
 document.addEventListener("htmx:afterSwap", (event) => {
   if (event.target.id === "live") complain(""); // the service answers again
