@@ -393,6 +393,7 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
             f"/ui/links/{code}?period=12m",
             f"/ui/links/{code}?{view}",
             *people_pages,
+            "/ui/live",
         ):
             page.goto(pages_of(system) + path)
             for summary in page.locator(".settings summary").all():
@@ -401,6 +402,16 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
         page.goto(f"{system.analytics}/docs")  # the same elements as on the larger page of the shortener
         page.locator("summary").first.click()
         _check(page)
+
+
+@pytest.mark.parametrize("system", ["all in one"], indirect=True)
+@pytest.mark.parametrize("look", LOOKS)
+def test_error_pages_and_previews_are_accessible(chromium: Browser, system: System, look: str) -> None:
+    with new_page(chromium, has_errors=True, **LOOKS[look]) as page:
+        sign_in(page, system)
+        for path in (f"/{shorten(page)}+", "/unknown", "/ui/links/unknown"):
+            page.goto(system.shortener + path)
+            _check(page)
 
 
 def _check(page: Page) -> None:
