@@ -136,7 +136,8 @@ def test_a_person_finds_out_where_clicks_come_from(chromium: Browser, system: Sy
         expect(page.get_by_role("link", name="Remove the filter Chrome")).to_be_visible()
         expect(clicks_by_people(page)).to_have_text("2")
         page.get_by_role("link", name="Why is it this number?").click()
-        expect(page.get_by_text("All clicks that have reached")).to_be_visible()
+        expect(page.get_by_text("All clicks that have reached")).to_be_in_viewport()
+        expect(clicks_by_people(page)).to_be_in_viewport()
         page.reload()  # the address contains all of this
         expect(page.get_by_role("link", name="Remove the filter Chrome")).to_be_visible()
         with page.expect_download() as download:
@@ -220,6 +221,16 @@ def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: 
         expect(state).to_have_text("ok")
 
 
+def test_the_live_page_can_be_paused(chromium: Browser, system: System) -> None:
+    is_sent = "page => page.dispatchEvent(new CustomEvent('htmx:beforeRequest', { bubbles: true, cancelable: true }))"
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/live")
+        for is_checked in (False, True):
+            page.get_by_label("Update the numbers").set_checked(is_checked)
+            assert page.evaluate(f"({is_sent})(document.getElementById('live'))") is is_checked
+
+
 def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
@@ -240,6 +251,16 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
         page.get_by_role("button", name="Undo").click()
         expect(page.get_by_text("Restored 2 links.")).to_be_visible()
         expect(listed).to_have_count(2)
+
+
+def test_the_focus_moves_to_the_heading_of_a_new_page_or_to_a_new_key(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="API keys").press("Enter")
+        expect(page.get_by_role("heading", name="API keys")).to_be_focused()
+        page.get_by_label("Who uses the key?").fill("Screen reader")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("region", name="New key")).to_be_focused()
 
 
 def test_the_result_of_saving_is_visible_without_scrolling(chromium: Browser, system: System) -> None:
@@ -337,6 +358,7 @@ def test_an_outage_shows_an_error_and_keeps_the_page(chromium: Browser, system: 
 def test_an_invited_admin_invites_a_colleague(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page, new_page(chromium) as other:
         page.goto(pages_of(system) + invite(system, "ana@example.org", "--role", "admin"))
+        expect(page.get_by_label("New password")).to_be_focused()
         page.get_by_label("New password").fill("correct horse")
         page.get_by_role("button", name="Save and sign in").click()
         page.get_by_role("link", name="People").click()
@@ -390,6 +412,7 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
             f"/ui/links/{code}?period=12m",
             f"/ui/links/{code}?{view}",
             *people_pages,
+            "/ui/live",
         ):
             page.goto(pages_of(system) + path)
             for summary in page.locator(".settings summary").all():
@@ -398,6 +421,16 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
         page.goto(f"{system.analytics}/docs")  # the same elements as on the larger page of the shortener
         page.locator("summary").first.click()
         _check(page)
+
+
+@pytest.mark.parametrize("system", ["all in one"], indirect=True)
+@pytest.mark.parametrize("look", LOOKS)
+def test_error_pages_and_previews_are_accessible(chromium: Browser, system: System, look: str) -> None:
+    with new_page(chromium, has_errors=True, **LOOKS[look]) as page:
+        sign_in(page, system)
+        for path in (f"/{shorten(page)}+", "/unknown", "/ui/links/unknown"):
+            page.goto(system.shortener + path)
+            _check(page)
 
 
 def _check(page: Page) -> None:

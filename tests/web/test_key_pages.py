@@ -1,9 +1,12 @@
 """The page for API keys, requested like from a browser without JavaScript."""
 
+import html
 import re
+import shlex
 
 import httpx
 
+from tests.web.conftest import API_KEY
 from tests.web.test_dashboard import text_of
 
 
@@ -13,7 +16,7 @@ async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncCl
     page = await browser.get("/ui/keys")
     assert "us_" not in page.text
     assert 'href="http://s.example/docs"' in page.text
-    assert "Newsletter · Only read created 2026-11-23 by admin, never used, ends 2031-01-01" in text_of(page)
+    assert "Newsletter · Only read created Nov 23, 2026 by admin, never used, ends Jan 1, 2031" in text_of(page)
     [key] = re.findall('name="revoke" value="([^"]*)"', page.text)
     assert (await browser.post("/ui/keys", data={"revoke": key})).status_code == 303
     assert "Newsletter" not in text_of(await browser.get("/ui/keys"))
@@ -26,3 +29,14 @@ async def test_an_invalid_key_shows_the_form_again(browser: httpx.AsyncClient) -
     page = await browser.post("/ui/keys", data={"name": "a", "end": "soon"})
     assert "Choose a date first." in text_of(page)
     assert (await browser.post("/ui/keys", data={"revoke": "x"})).status_code == 422
+
+
+async def test_the_command_beside_a_new_key_creates_a_link(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    page = await browser.post("/ui/keys", data={"name": "Newsletter", "role": "editor"})
+    [command] = re.findall("<pre>(.*)</pre>", page.text)
+    _, url, _, key, _, content_type, _, body = shlex.split(html.unescape(command))
+    assert re.fullmatch(r"X-Api-Key: us_\w{37}", key)
+    headers = {"Content-Type": content_type.removeprefix("Content-Type: "), "X-Api-Key": API_KEY}  # its only key
+    assert (await shortener.post(url, headers=headers, content=body)).status_code == 201

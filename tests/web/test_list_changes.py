@@ -62,9 +62,9 @@ async def test_links_remain_selected_after_a_change(browser: httpx.AsyncClient) 
 
 async def test_links_end_after_the_chosen_day(browser: httpx.AsyncClient) -> None:
     await change(browser, action="set_end", end="2026-12-24", zone="Asia/Tokyo", code="dog")
-    assert "until 2026-12-24 15:00" in text_of(await browser.get("/ui"))
+    assert "until Dec 24, 2026, 15:00" in text_of(await browser.get("/ui"))
     browser.cookies["timezone"] = "Asia/Tokyo"
-    assert "dog until 2026-12-24 2026-11-23" in text_of(await browser.get("/ui"))
+    assert "dog until Dec 24, 2026 Nov 23, 2026" in text_of(await browser.get("/ui"))
     await change(browser, action="remove_end", code="dog")
     assert "until" not in text_of(await browser.get("/ui"))
 
@@ -83,6 +83,12 @@ async def test_all_links_that_match_are_changed_in_steps_after_a_confirmation(
     finished = await change(browser, path, **hidden_fields(page))
     assert "Deleted 5 links." in await result_of(browser, finished)
     assert await found(browser) == ["dog"]
+
+
+async def test_the_confirmation_names_the_filters(browser: httpx.AsyncClient) -> None:
+    path = "/ui/change?q=cat&tag=sale&domain=example.com&state=active"
+    page = await change(browser, path, action="delete", all="yes")
+    assert "Search: cat Tag: sale Leads to: example.com State: Active" in text_of(page)
 
 
 async def test_all_links_to_the_domain_of_a_link_are_disabled(browser: httpx.AsyncClient) -> None:

@@ -52,6 +52,14 @@ async def test_an_admin_invites_a_colleague_who_chooses_a_password(browser: http
     assert (await browser.post(link, data={"password": PASSWORD})).status_code == 410
 
 
+async def test_the_page_confirms_a_changed_role(browser: httpx.AsyncClient) -> None:
+    page = await browser.post("/ui/people", data={"email": ANA, "role": "viewer"})
+    assert "Saved." not in text_of(page)
+    [person] = re.findall('name="change" value="([^"]*)"', page.text)
+    page = await browser.post("/ui/people", data={"change": person, "role": "editor"}, follow_redirects=True)
+    assert "Saved." in text_of(page)
+
+
 async def test_another_site_cannot_accept_an_invitation(visitor: httpx.AsyncClient, people: People) -> None:
     link = f"/ui/invitation/{await people.invite(ADMIN, ANA)}"
     response = await visitor.post(link, data={"password": PASSWORD}, headers={"Origin": "http://evil.example"})
@@ -78,7 +86,8 @@ async def test_the_response_does_not_tell_whether_a_person_exists(visitor: httpx
     )
     responses = [await visitor.post("/ui/sign-in", data=form) for form in forms]
     assert "The e-mail address or the password is wrong." in responses[0].text
-    assert len({(each.status_code, each.text) for each in responses}) == 1
+    pages = [each.text.replace(form.get("email", ""), "") for form, each in zip(forms, responses, strict=True)]
+    assert len({each.status_code for each in responses}) == len(set(pages)) == 1, "only the typed address differs"
     assert not visitor.cookies
 
 
@@ -95,6 +104,13 @@ async def test_members_of_other_spaces_learn_why_they_cannot_sign_in(
     response = await visitor.post("/ui/sign-in", data={"email": ANA, "password": PASSWORD})
     assert response.status_code == 403
     assert "You are not a member of the space that these pages show." in response.text
+
+
+async def test_after_a_wrong_password_the_form_keeps_the_address(visitor: httpx.AsyncClient, people: People) -> None:
+    await sign_in(visitor, people, Role.VIEWER)
+    page = await visitor.post("/ui/sign-in", data={"email": ANA, "password": "battery staple"})
+    assert f'value="{ANA}"' in page.text
+    assert "battery staple" not in page.text
 
 
 async def test_after_many_wrong_passwords_a_network_cannot_sign_in(visitor: httpx.AsyncClient, people: People) -> None:
@@ -197,7 +213,7 @@ async def test_admins_change_roles_and_remove_people(browser: httpx.AsyncClient,
 async def test_a_session_can_be_ended_from_another_browser(browser: httpx.AsyncClient) -> None:
     here = dict(browser.cookies)
     page = await browser.get("/ui/sessions")
-    assert "Firefox, Linux this browser signed in 2026-11-23 10:00" in text_of(page)
+    assert "Firefox, Linux this browser signed in Nov 23, 2026, 10:00" in text_of(page)
     [own] = re.findall('name="end" value="([^"]*)"', page.text)
     await browser.post("/ui/sessions", data={"end": own})
     browser.cookies.update(here)

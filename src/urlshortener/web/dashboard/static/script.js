@@ -94,19 +94,26 @@ document.addEventListener("htmx:afterSettle", (event) => {
   if (event.detail.pathInfo?.anchor === "url") document.getElementById("url")?.focus();
 });
 
-// After Enter in the first field, the confirmation may be outside the window.
 document.addEventListener("htmx:afterSettle", (event) => {
-  if (event.detail.boosted) document.getElementById("saved")?.scrollIntoView({ block: "nearest" });
+  if (!event.detail.boosted) return;
+  const saved = document.getElementById("saved");
+  saved?.scrollIntoView({ block: "nearest" }); // after Enter in the first field, it may be outside the window
+  // A screen reader notices that htmx has replaced the page only if the focus moves.
+  const start = saved ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
+  if (!start || document.activeElement !== document.body) return;
+  start.tabIndex = -1;
+  start.focus({ preventScroll: true });
 });
 
 // Clicks
 
 const clicks = () => document.getElementById("clicks");
+const isUpdating = () => !document.hidden && document.getElementById("updating").checked;
 
 // Refresh the clicks only while somebody looks at them, and not while the focus or a selected text is in them.
 function mayRefresh() {
   const isSelected = !getSelection().isCollapsed && clicks().contains(getSelection().anchorNode);
-  return !document.hidden && document.getElementById("live").checked && !isSelected && !clicks().querySelector(":focus-visible");
+  return isUpdating() && !isSelected && !clicks().querySelector(":focus-visible");
 }
 
 document.addEventListener("htmx:beforeRequest", (event) => {
@@ -220,12 +227,18 @@ function goToLink(step) {
 function openShortcuts() {
   const list = document.getElementById("shortcuts");
   list?.showModal();
+  list?.querySelector("button").focus(); // with `autofocus`, browsers would try this when the page appears
   return Boolean(list);
 }
 
 document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk".includes(event.key)) return;
-  if (event.target.closest("input:not([type=checkbox]), select, textarea, dialog") || !usesShortcuts()) return;
+  if (!usesShortcuts() || event.target.closest("dialog")) return;
+  if (event.target.matches("input:not([type=checkbox]), select, textarea")) {
+    if (event.key === "Escape" && document.getElementById("shortcuts")) event.target.blur();
+    // The empty box has the focus when the list appears. No URL begins with these keys.
+    if (!event.target.matches(".shorten #url:placeholder-shown") || !"/?".includes(event.key)) return;
+  }
   const actions = { "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1) };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
   if (isDone) event.preventDefault(); // do not type the key into the field that now has the focus
@@ -275,9 +288,9 @@ if (knownZone() !== zone) {
   if (knownZone() === zone) location.reload();
 }
 
-// The page "Live" updates itself only while it is visible.
+// The page "Live"
 document.addEventListener("htmx:beforeRequest", (event) => {
-  if (event.target.id === "live" && document.hidden) event.preventDefault();
+  if (event.target.id === "live" && !isUpdating()) event.preventDefault();
 });
 document.addEventListener("htmx:afterSwap", (event) => {
   if (event.target.id === "live") complain(""); // the service answers again
