@@ -86,9 +86,21 @@ async def test_all_links_that_match_are_changed_in_steps_after_a_confirmation(
 
 
 async def test_the_confirmation_names_the_filters(browser: httpx.AsyncClient) -> None:
-    path = "/ui/change?q=cat&tag=sale&domain=example.com&state=active"
+    path = "/ui/change?q=cat&tag=sale&domain=example.com&state=active&since=2026-11-01"
     page = await change(browser, path, action="delete", all="yes")
-    assert "Search: cat Tag: sale Leads to: example.com State: Active" in text_of(page)
+    assert "Search: cat Tag: sale Leads to: example.com State: Active Created on or after: Nov 1, 2026" in text_of(page)
+
+
+async def test_all_links_to_the_url_of_a_link_are_disabled(browser: httpx.AsyncClient) -> None:
+    for code, path in {"one": "sale", "two": "sale", "three": "sale/2"}.items():
+        await shorten(browser, f"https://shop.example/{path}", code=code)
+    query = "target=https%3A%2F%2Fshop.example%2Fsale"
+    assert f'href="/ui?{query}">other links to this URL</a>' in (await browser.get("/ui/links/one")).text
+    assert f'action="/ui/change?{query}"' in (await browser.get(f"/ui?{query}")).text
+    confirmation = await change(browser, f"/ui/change?{query}", action="disable", all="yes")
+    assert "Leads to: https://shop.example/sale" in text_of(confirmation)
+    await change(browser, f"/ui/change?{query}", **hidden_fields(confirmation))
+    assert {*await found(browser, state="disabled")} == {"one", "two"}
 
 
 async def test_all_links_to_the_domain_of_a_link_are_disabled(browser: httpx.AsyncClient) -> None:

@@ -55,6 +55,7 @@ class ListView:
     q: str = ""
     tag: str = ""
     domain: str = ""
+    target: str = ""  # an exact URL
     state: str = ""  # a key of STATES
     since: date | None = None  # the first day on which the links were created
     until: date | None = None  # the last one
@@ -77,6 +78,7 @@ class ListView:
             text[:_MAX_SEARCH_LENGTH],
             query.get("tag", "").strip(),
             query.get("domain", "").strip(),
+            query.get("target", "").strip(),
             state if state in STATES else "",
             _parse_day(query.get("since", "")),
             _parse_day(query.get("until", "")),
@@ -111,7 +113,7 @@ class ListView:
     @property
     def is_narrowed(self) -> bool:
         """Whether there are filters other than the text and the state."""
-        return any((self.tag, self.domain, self.since, self.until))
+        return any((self.tag, self.domain, self.target, self.since, self.until))
 
     @property
     def selection(self) -> LinkFilter:
@@ -120,6 +122,7 @@ class ListView:
             text="" if self.is_search_too_short else self.q,
             tag=self.tag or None,
             domain=self.domain or None,
+            target=self.target or None,
             state=self.state or None,
             created_after=self._midnight(self.since),
             created_before=self._midnight(self.until and self.until + timedelta(days=1)),
