@@ -257,7 +257,7 @@ async def test_up_to_four_batches_are_counted_at_the_same_time(
         )
 
 
-async def test_the_next_batch_waits_for_the_interval_of_the_store(
+async def test_the_next_batch_waits_for_the_interval_of_the_store_unless_it_is_full(
     source: FakeSource, repository: FakeRepository, clock: MonotonicClock
 ) -> None:
     repository.batch_limits = BatchLimits(events=2048, concurrent_batches=1, interval_seconds=3600)
@@ -268,6 +268,15 @@ async def test_the_next_batch_waits_for_the_interval_of_the_store(
         source.send(*accesses(2))
         await let_tasks_run()
         assert repository.batch_sizes == [1]
+        full = source.send(*accesses(*range(3, 2050)))
+        await until(lambda: full.is_acknowledged)
+        assert repository.batch_sizes == [1, 2048]
+
+
+@pytest.mark.parametrize(("batch_seconds", "pause_seconds"), [(0.01, 0.09), (0.05, 0.05), (0.3, 0.3), (5.0, 1.0)])
+def test_the_pause_after_a_slow_batch_is_longer_but_limited(batch_seconds: float, pause_seconds: float) -> None:
+    limits = BatchLimits(events=2048, concurrent_batches=1, interval_seconds=0.1)
+    assert limits.pause_seconds(batch_seconds) == pytest.approx(pause_seconds)
 
 
 async def test_a_batch_has_at_most_2048_events(

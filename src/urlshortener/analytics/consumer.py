@@ -124,12 +124,14 @@ class AccessConsumer:
         limits = self._repository.batch_limits
         free_slots = asyncio.Semaphore(limits.concurrent_batches)
         async with _buffered(deliveries) as buffer, asyncio.TaskGroup() as group:
+            await free_slots.acquire()
             while True:
-                await free_slots.acquire()
                 processing = group.create_task(self._process(await buffer.next_batch(limits.events)))
                 processing.add_done_callback(lambda _: free_slots.release())
+                started = self._clock()
+                await free_slots.acquire()
                 if limits.interval_seconds:
-                    await asyncio.sleep(limits.interval_seconds)
+                    await buffer.fill(limits.events, limits.pause_seconds(self._clock() - started))
 
     async def _process(self, deliveries: Sequence[Delivery]) -> None:
         batch = await self._record(deliveries)
@@ -213,6 +215,14 @@ class _DeliveryBuffer:
         async for delivery in deliveries:
             self._deliveries.append(delivery)
             self._has_deliveries.set()
+
+    async def fill(self, events: int, max_seconds: float) -> None:
+        """Wait until this many events have been collected, or until the time is up."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(max_seconds):
+                while sum(len(delivery.events) for delivery in self._deliveries) < events:
+                    self._has_deliveries.clear()
+                    await self._has_deliveries.wait()
 
     async def next_batch(self, max_events: int) -> list[Delivery]:
         """Wait for deliveries, and return the oldest ones as a batch of about `max_events` events or fewer."""

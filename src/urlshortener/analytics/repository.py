@@ -13,6 +13,8 @@ from urlshortener.events.event import Progress
 # analytics/gaps.py explains how the store learns of it.
 MISSING_AFTER = timedelta(seconds=60)
 
+_MAX_PAUSE_SECONDS = 1.0
+
 
 @dataclass(frozen=True, slots=True)
 class BatchLimits:
@@ -20,7 +22,11 @@ class BatchLimits:
 
     events: int  # in one batch
     concurrent_batches: int
-    interval_seconds: float = 0.0  # the minimum time between the starts of two batches
+    interval_seconds: float = 0.0  # the minimum time between the starts of two batches, unless the second one is full
+
+    def pause_seconds(self, last_batch_seconds: float) -> float:
+        """How long to collect events after a batch. Under load, the pause grows, and with it the size of batches."""
+        return max(self.interval_seconds - last_batch_seconds, min(last_batch_seconds, _MAX_PAUSE_SECONDS))
 
 
 @dataclass(frozen=True, slots=True)
