@@ -42,7 +42,10 @@ def batches(table: Table) -> Iterator[Batch]:
 
 
 def _line(key: str, cells: Sequence[str], old_keys: int | None) -> bytes:
-    """Return a row with the key in a new first column. If there is an old column for keys, its cell becomes empty."""
+    """Return a CSV line with the key in a new first column.
+
+    If the table already has an idempotency key column, `old_keys` is its index, and that cell is left empty.
+    """
     others = ["" if place == old_keys else cell for place, cell in enumerate(cells)]
     return format_rows([[key, *others]]).encode()
 

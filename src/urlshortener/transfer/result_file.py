@@ -15,8 +15,8 @@ _RESULT_COLUMNS = {"error", "short_url"}
 class ResultFile:
     """A file next to the imported one, with the result of each row in the first column.
 
-    For `links.csv` and the name `errors`, it is `links.errors.csv`. It is created when the first row is added. If the
-    imported file is itself such a file, its old results are left out.
+    If `source` is `links.csv` and `name` is `errors`, the file is named `links.errors.csv`. It is created when the
+    first row is added. If the imported file is itself such a file, its old results are left out.
     """
 
     def __init__(self, source: Path, table: Table, name: str, column: str) -> None:

@@ -44,8 +44,8 @@ class LinkRow:
 def read_links(content: bytes | str, zone: tzinfo) -> Iterator[LinkRow]:
     """Read the rows of a CSV file, or of cells that were copied from a spreadsheet. Empty rows are left out.
 
-    Dates and times without a time zone are in `zone`. Raises InvalidBody if the first row is not valid, and during the
-    iteration if the rest of the file cannot be read.
+    Dates and times without a time zone are in `zone`. Raises InvalidBody if the header row is not valid. The returned
+    iterator raises InvalidBody if a later part of the file cannot be read.
     """
     table = read_table(io.BytesIO(content.encode() if isinstance(content, str) else content))
     columns = match_columns(table.names)

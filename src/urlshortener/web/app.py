@@ -197,7 +197,7 @@ def _answer_head(app: FastAPI) -> None:
 def _add_documents(app: FastAPI, prefix: str = "") -> None:
     """Serve the OpenAPI document at /openapi.json, and as a page at /docs. Serve both below the prefix too.
 
-    Both are generated on the first request for one of them, because this takes as long as creating all routes.
+    Generating them takes as long as creating all routes, so it is deferred until either one is first requested.
     """
     routes = [copy.copy(route) for route in app.routes]  # without HEAD, which `_answer_head` adds
     used = {tag for route in routes for tag in getattr(route, "tags", ())}

@@ -148,7 +148,10 @@ def _gets_page(request: Request) -> bool:
 
 
 def render_problem(request: Request, problem: Problem) -> Response:
-    """Like `problem_response`, for callers that cannot wait. The first page in a language blocks the event loop."""
+    """A synchronous version of `problem_response`.
+
+    If the templates or translations for the page are not loaded yet, loading them blocks the event loop.
+    """
     headers = {**_NO_STORE, **problem.headers}
     if _gets_page(request):
         if is_dashboard(request.scope["path"]):

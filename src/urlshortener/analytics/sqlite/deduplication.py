@@ -113,8 +113,9 @@ class CountedRequests:
 
     Only the writing thread may use this object. After each commit, the caller must pass the new requests to `add`.
 
-    A set would need about 100 bytes for each id. Instead, ids are appended to a thousand byte arrays, so the oldest
-    id is always at the start of its array. Ids are hashes, so false matches that span two ids are negligible.
+    A set would need about 100 bytes for each id. Instead, the ids are spread over 1,024 buckets. Each bucket is a
+    `bytearray` of concatenated ids, oldest first. A search could match the end of one id and the start of the next,
+    but this is very unlikely, because ids are hashes.
     """
 
     def __init__(self, retry_detection: RetryDetection, connection: sqlite3.Connection, now_us: int) -> None:

@@ -117,8 +117,8 @@ class LinkAnalyticsPage:
     total: Annotated[
         int,
         Field(
-            description="The number of links in the whole list. For a period, a link may be omitted if it was "
-            "never among the 1,000 most followed links of a day."
+            description="The number of links in the whole list. If a period is requested, the list may omit "
+            "links that were not in the daily top 1,000 on any day of that period."
         ),
     ]
 
@@ -182,7 +182,7 @@ class ValueCount:
 
 @dataclass(frozen=True, slots=True)
 class Breakdown:
-    """The clicks by people in a period for each value of a dimension, most frequent values first."""
+    """A period's clicks, grouped by a dimension such as country. Bots are excluded. The largest group comes first."""
 
     by: Dimension
     start: Annotated[date, Field(description="The first day.")]
