@@ -53,7 +53,8 @@ async def test_among_many_links_a_link_enters_the_ranking_within_a_minute(
 ) -> None:
     async def most_clicked() -> tuple[str, str]:
         page = await campaign.get("/ui/clicks?period=today")
-        return re.findall(r'<a href="/ui/links/(\w+)">[^<]*</a></th><td>(\d+)', page.text)[0]
+        code, count = re.findall(r'<a href="/ui/links/(\w+)">[^<]*</a></th><td>(\d+)', page.text)[0]
+        return code, count
 
     await stats.record([access_event(f"link{n}", 1000 + n, clock.at) for n in range(300)])
     assert await most_clicked() == ("fox", "3")
@@ -80,16 +81,16 @@ async def test_a_period_includes_the_clicks_that_are_too_old_for_the_graph(
     record = {"0Google": 5, "8c": 5, "948": 5}
     await archive.save(day_number(date(2025, 3, 10)), {"cat": record, ALL_LINKS: record})
     await archive.clean_up(clock.at.date(), RETENTION)
-    for last_day, expected in {"2025-03-31": "5", "2026-11-23": "6"}.items():
+    for last_day, shown, expected in [("2025-03-31", "Mar 31, 2025", "5"), ("2026-11-23", "Nov 23, 2026", "6")]:
         page = await browser.get(f"{path}?from=2025-03-01&to={last_day}")
         assert figures(page)["Clicks by people"] == expected
-        assert f"2025-03-01 – {last_day}" in text_of(page)
+        assert f"Mar 1, 2025 – {shown}" in text_of(page)
         assert "The graph has no clicks before" in text_of(page)
         table = await browser.get(f"{path}?from=2025-03-01&to={last_day}&csv=clicks")
         assert "2025-03-10" not in table.text, "a deleted count must not appear as 0"
         filtered = await browser.get(f"{path}?from=2025-03-01&to={last_day}&source=Google")
         assert figures(filtered)["Clicks by people"] == "5"
-        assert "The graph has no clicks before 2026-09-01" in text_of(filtered)
+        assert "The graph has no clicks before Sep 1, 2026" in text_of(filtered)
     assert "The graph has no clicks before" not in text_of(await browser.get(path))
 
 

@@ -95,7 +95,7 @@ class LinkTable:
         rest = _unpack("".join(form["rest"]))
         cells = {name: column for name in COLUMNS if (column := form[name] + rest.cells.get(name, []))}
         pairs = itertools.zip_longest(map(_read_column, form["unused"]), rest.unused, fillvalue=())
-        unknown = [[*shown, *packed[1:]] if shown else packed for shown, packed in pairs]
+        unknown = [[*shown, *packed[1:]] if shown else [*packed] for shown, packed in pairs]
         lengths = {*map(len, cells.values()), *(len(column) - 1 for column in unknown)}
         if "url" not in cells or len(lengths) > 1 or len(cells["url"]) > MAX_ROWS:
             raise InvalidBody(Message("The form is not complete."))
