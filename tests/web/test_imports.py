@@ -231,7 +231,9 @@ async def test_a_long_table_is_created_in_parts_and_stops_at_an_error(browser: h
         page = await send(browser, fields)
         assert "2,000 of 2,100 done" in text_of(page)
     address = (await send(browser, _Form(page.text).fields)).headers["Location"]
-    assert "2,100 links created" in text_of(await browser.get(address))
+    result = text_of(await browser.get(address))
+    assert "2,100 links created" in result
+    assert "only the first 1,000 QR codes" in result
     assert await urls_in(browser, address) == LONG_URLS
     assert "https://example.com/2099,Store 2099" in (await browser.get(f"{address}?csv")).text
 
@@ -240,11 +242,45 @@ async def test_the_errors_of_a_long_table_can_be_left_for_the_end(browser: httpx
     urls = ["first error", *LONG_URLS[:1_100], "second error"]
     page = await check(browser, "\n".join(["url", *urls]))
     page = await send(browser, _Form(page.text).fields, valid="yes")
-    assert "999 of 1,102 done" in text_of(page)
+    assert "1,000 of 1,102 done" in text_of(page)
     page = await send(browser, _Form(page.text).fields)
     assert [text for name, text in _Form(page.text).fields if name == "url"] == ["first error", "second error"]
     [created] = re.findall('href="(/ui/import/[^"]*)"', page.text)
     assert await urls_in(browser, created) == LONG_URLS[:1_100]
+
+
+async def test_more_errors_than_fit_in_a_part_can_be_left_for_the_end(browser: httpx.AsyncClient) -> None:
+    wrong = [f"error {n}" for n in range(1_100)]
+    rows = [f"{url},Store {n}" for n, url in enumerate([*wrong, *LONG_URLS[:3]])]
+    page = await check(browser, "\n".join(["url,Store", *rows]))
+    page = await send(browser, _Form(page.text).fields, valid="yes")
+    page = await send(browser, _Form(page.text).fields)
+    [created] = re.findall('href="(/ui/import/[^"]*)"', page.text)
+    assert await urls_in(browser, created) == LONG_URLS[:3]
+    text = (await send(browser, _Form(page.text).fields, back="yes")).text
+    assert re.findall(r"(error \d+)\t+(Store \d+)", text) == [(url, f"Store {n}") for n, url in enumerate(wrong)]
+
+
+async def test_submitting_a_part_again_after_a_correction_does_not_repeat_later_parts(
+    browser: httpx.AsyncClient,
+) -> None:
+    checked = await check(browser, "\n".join(["url", "no address", *LONG_URLS[1:1_002]]))
+    for fields in (_Form(checked.text).fields, corrected(checked, "no address", LONG_URLS[0])):
+        page = await send(browser, fields, valid="yes")
+        page = await send(browser, _Form(page.text).fields)
+    assert await urls_in(browser, page.headers["Location"]) == LONG_URLS[:1_002]
+
+
+async def test_an_import_ends_if_only_empty_rows_are_left(browser: httpx.AsyncClient) -> None:
+    rows = [f"{n},{url}" for n, url in enumerate([*LONG_URLS[:2], *[""] * 1_000])]
+    page = await check(browser, "\n".join(["Position,url", *rows]))
+    created = await send(browser, _Form(page.text).fields)
+    assert await urls_in(browser, created.headers["Location"]) == LONG_URLS[:2]
+
+
+async def test_one_very_wide_row_does_not_slow_down_a_long_table(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\n" + "a.example\n" * 20_000 + "," * 200_000 + "stray")
+    assert "“stray” is in a column without a name." in text_of(page)
 
 
 async def test_a_long_table_waits_for_the_limit_on_new_links(

@@ -7,7 +7,7 @@ import io
 import itertools
 import zlib
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
 
@@ -82,7 +82,7 @@ class LinkTable:
         values = [_values(fields, names, row) for row in rows]
         columns = [name for name in COLUMNS if name in _ALWAYS_SHOWN or any(each.get(name) for each in values)]
         cells = [[each.get(name, "") for name in columns] for each in values]
-        all_columns = itertools.zip_longest(names, *(row.cells for row in rows), fillvalue="")
+        all_columns = itertools.zip_longest(names, *(row.cells[: len(names)] for row in rows), fillvalue="")
         unused = [column for column in all_columns if column[0] in unknown and not _parameter(column[0])]
         return cls(columns, cells, unused, list(_without_name(names, rows)))
 
@@ -134,11 +134,10 @@ class LinkTable:
         unused = [[name, *column[start:]] for name, *column in self.unused]
         return base64.b64encode(zlib.compress(msgspec.json.encode(_PackedRows(cells, unused)), 1)).decode()
 
-    def only(self, positions: Collection[int]) -> "LinkTable":
-        """Return a table with only these rows."""
-        kept = sorted(positions)
-        unused = [[name, *(cells[position] for position in kept)] for name, *cells in self.unused]
-        return LinkTable(self.columns, [self.rows[position] for position in kept], unused)
+    def only(self, positions: Sequence[int]) -> "LinkTable":
+        """Return a table with only these rows, in this order."""
+        unused = [[column[0], *(column[position + 1] for position in positions)] for column in self.unused]
+        return LinkTable(self.columns, [self.rows[position] for position in positions], unused)
 
     def links(self, zone: tzinfo) -> Mapping[int, NewLink | InvalidRequest]:
         """Return the link or the error of each row that is not empty, by its position."""

@@ -32,15 +32,16 @@ _MAX_BYTES = _MAX_TABLE_BYTES + 768 * 1024  # the form that the page sends back 
 _TOO_LARGE = Message("The table is larger than 4 MiB. %(advice)s", advice=ADVICE)
 _SHOWN_ROWS = 100
 _RETRY_SECONDS = 5
-_ID = re.compile("([0-9a-f]{16})(?:-([0-9]{1,6}))?")
+_ID = re.compile("([0-9a-f]{16})(?:-([0-9]{1,6})-([0-9]{1,6}))?")
 
 
 @dataclass(frozen=True, slots=True)
 class _Import:
-    """Identifies a table, and says how many of its links have been created."""
+    """Identifies a table, and records the progress of its import."""
 
     id: str = dataclasses.field(default_factory=lambda: secrets.token_hex(8))
-    done: int = 0  # these rows are no longer in the table
+    done: int = 0  # the number of rows in earlier parts
+    failed: int = 0  # how many of them had errors; they have been moved to the end of the table
 
     @classmethod
     def parse(cls, text: str) -> "_Import":
@@ -48,19 +49,23 @@ class _Import:
         match = _ID.fullmatch(text)
         if match is None:
             raise NotFound(Message("There is no such table."))
-        return cls(match[1], int(match[2] or 0))
+        return cls(match[1], int(match[2] or 0), int(match[3] or 0))
 
     def __str__(self) -> str:
-        return f"{self.id}-{self.done}" if self.done else self.id
+        return f"{self.id}-{self.done}-{self.failed}" if self.done else self.id
+
+    def pending_rows(self, table: LinkTable) -> range:
+        """Return the positions of the rows that have not been submitted yet."""
+        return range(len(table.rows) - self.failed)
 
     @property
     def key_prefix(self) -> str:
-        """The beginning of the idempotency keys of the next part."""
+        """The prefix of the idempotency keys of the next part."""
         return f"page-{self.id}-{self.done:06}"
 
     @property
     def created_prefixes(self) -> Sequence[str]:
-        """The beginnings of the keys of all parts so far. There are several, so that each query is short."""
+        """The key prefixes of all parts so far. Each is queried separately, so that no query is slow."""
         if not self.done:
             return [f"page-{self.id}-"]
         return [f"page-{self.id}-{thousands:03}" for thousands in range(self.done // 1_000 + 1)]
@@ -69,7 +74,8 @@ class _Import:
 class ImportPages:
     """Shows a table and the errors in it, creates its links, and shows them with their short URLs.
 
-    A long table is handled in parts. The browser submits one after the other, and stops at a part with errors.
+    A long table is handled in parts. The browser submits one after the other, and stops at a part with errors. If the
+    user has chosen to create only the valid links, rows with errors are collected instead, and shown at the end.
 
     Each row has an idempotency key, so that submitting the table again does not create a link twice. The links of a
     table are also found by these keys.
@@ -126,6 +132,7 @@ class ImportPages:
             address=request.url.path,
             shown=_SHOWN_ROWS,
             max_copied=PART_ROWS,
+            max_qr_codes=MAX_QR_CODES,
         )
 
     async def _submit_checked(
@@ -140,21 +147,41 @@ class ImportPages:
             return await _table_page(table, state, await self._check(request, principal, table))
         only_valid = "valid" in texts
         try:
-            errors = await self._create_part(request, principal, table, state, only_valid=only_valid)
+            return await self._submit_part(request, principal, table, state, only_valid=only_valid)
         except Unavailable as error:
             if "continue" in texts:
                 return await _progress_page(table, state, error, only_valid=only_valid)
             if is_scripted(request):  # the browser shows the error, and keeps the page
                 raise
             return await _table_page(table, state, {}, error.message)
-        return await _page_after_part(table, state, errors, only_valid=only_valid)
+
+    async def _submit_part(
+        self, request: Request, principal: Principal, table: LinkTable, state: _Import, *, only_valid: bool
+    ) -> Response:
+        """Create the links of the next part. Then show its errors, the progress or the result."""
+        pending = state.pending_rows(table)
+        part, later = pending[:PART_ROWS], pending[PART_ROWS:]
+        errors = await self._create_part(request, principal, table.only(part), state, only_valid=only_valid)
+        if errors and not only_valid:
+            return await _table_page(table, state, errors)
+        failed = [*range(len(pending), len(table.rows))]
+        failed += sorted(position for position, error in errors.items() if not isinstance(error, KeyReused | Gone))
+        done = state.done + len(part)
+        if any(any(table.rows[position]) for position in later):
+            rest = await asyncio.to_thread(table.only, [*later, *failed])
+            return await _progress_page(rest, _Import(state.id, done, len(failed)), only_valid=only_valid)
+        if not failed:
+            return redirect(f"{IMPORT}/{state}")
+        rest = await asyncio.to_thread(table.only, failed)  # these rows become a new table
+        errors = await self._check(request, principal, rest)
+        return await _table_page(rest, _Import(), errors, created=state if len(failed) < done else None)
 
     async def _create_part(
         self, request: Request, principal: Principal, table: LinkTable, state: _Import, *, only_valid: bool
     ) -> dict[int, InvalidRequest]:
-        """Create the links of the first part, and return its errors.
+        """Create the links of one part, and return its errors.
 
-        If a row has an error, create no link, or with `only_valid` those of the other rows.
+        If a row has an error, nothing is created, unless `only_valid` is set.
         """
         is_repeated = bool(await self._links.find_created(principal, state.key_prefix))
         errors = {} if is_repeated else await self._check(request, principal, table)
@@ -198,26 +225,6 @@ def _form(text: str = "", error: str = "") -> Response:
     return render("import.html", text=text, error=error, max_bytes=_MAX_TABLE_BYTES, advice=ADVICE)
 
 
-async def _page_after_part(
-    table: LinkTable, state: _Import, errors: Mapping[int, InvalidRequest], *, only_valid: bool
-) -> Response:
-    """Show the errors of the first part, continue with the next part, or show all new links."""
-    size = min(len(table.rows), PART_ROWS)
-    failed = {position: error for position, error in errors.items() if not isinstance(error, KeyReused | Gone)}
-    if (errors and not only_valid) or len(failed) == size:
-        return await _table_page(table, state, errors)
-    rest = await asyncio.to_thread(table.only, [*failed, *range(size, len(table.rows))])
-    if not rest.rows:
-        return redirect(f"{IMPORT}/{state}")
-    errors = dict(enumerate(error for _, error in sorted(failed.items())))  # these rows are now the first ones
-    if len(table.rows) == size:  # only rows with errors are left, which become a new table
-        return await _table_page(rest, _Import(), errors, created=state)
-    state = _Import(state.id, state.done + size - len(failed))
-    if len(failed) > PART_ROWS // 2:  # they would leave too little room for other rows in the next part
-        return await _table_page(rest, state, errors)
-    return await _progress_page(rest, state, only_valid=only_valid)
-
-
 async def _progress_page(
     table: LinkTable, state: _Import, problem: Unavailable | None = None, *, only_valid: bool
 ) -> Response:
@@ -227,7 +234,7 @@ async def _progress_page(
         lambda: render(
             "import_progress.html",
             state=state,
-            total=state.done + len(table.rows),
+            total=state.done + len(state.pending_rows(table)),
             rest=table.pack(),
             only_valid=only_valid,
             problem=problem and problem.message,
