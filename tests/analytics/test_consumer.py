@@ -271,6 +271,9 @@ async def test_the_next_batch_waits_for_the_interval_of_the_store_unless_it_is_f
         full = source.send(*accesses(*range(3, 2050)))
         await until(lambda: full.is_acknowledged)
         assert repository.batch_sizes == [1, 2048]
+        source.send(*accesses(2050))
+        await let_tasks_run()
+        assert repository.batch_sizes == [1, 2048], "counted events do not fill the next batch"
 
 
 @pytest.mark.parametrize(("batch_seconds", "pause_seconds"), [(0.01, 0.09), (0.05, 0.05), (0.3, 0.3), (5.0, 1.0)])

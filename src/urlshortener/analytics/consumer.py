@@ -131,7 +131,7 @@ class AccessConsumer:
                 started = self._clock()
                 await free_slots.acquire()
                 if limits.interval_seconds:
-                    await buffer.fill(limits.events, limits.pause_seconds(self._clock() - started))
+                    await buffer.wait_for_events(limits.events, limits.pause_seconds(self._clock() - started))
 
     async def _process(self, deliveries: Sequence[Delivery]) -> None:
         batch = await self._record(deliveries)
@@ -209,18 +209,20 @@ class _DeliveryBuffer:
 
     def __init__(self) -> None:
         self._deliveries: list[Delivery] = []
+        self._event_count = 0
         self._has_deliveries = asyncio.Event()
 
     async def collect(self, deliveries: AsyncIterator[Delivery]) -> None:
         async for delivery in deliveries:
             self._deliveries.append(delivery)
+            self._event_count += len(delivery.events)
             self._has_deliveries.set()
 
-    async def fill(self, events: int, max_seconds: float) -> None:
+    async def wait_for_events(self, count: int, max_seconds: float) -> None:
         """Wait until this many events have been collected, or until the time is up."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(max_seconds):
-                while sum(len(delivery.events) for delivery in self._deliveries) < events:
+                while self._event_count < count:
                     self._has_deliveries.clear()
                     await self._has_deliveries.wait()
 
@@ -230,6 +232,7 @@ class _DeliveryBuffer:
             self._has_deliveries.clear()
             await self._has_deliveries.wait()
         batch, self._deliveries = _split_batch(self._deliveries, max_events)
+        self._event_count -= sum(len(delivery.events) for delivery in batch)
         return batch
 
 
