@@ -60,6 +60,13 @@ def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: S
         expect(rows).to_have_count(0)
 
 
+def test_a_long_url_in_the_filter_fits_on_a_phone(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?target=https://example.com/{'a' * 100}")
+        _check(page)
+
+
 def test_the_browser_submits_all_parts_of_a_long_table(chromium: Browser, system: System) -> None:
     content = "".join(f"https://example.com/{n}\n" for n in range(2_001)).encode()
     with new_page(chromium) as page:
