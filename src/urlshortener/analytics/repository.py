@@ -25,7 +25,7 @@ class BatchLimits:
     interval_seconds: float = 0.0  # the minimum time between the starts of two batches, unless the second one is full
 
     def pause_seconds(self, last_batch_seconds: float) -> float:
-        """How long to collect events after a batch. Under load, the pause grows, and with it the size of batches."""
+        """How long to collect events after a batch. A longer pause after a slow batch makes the next one larger."""
         return max(self.interval_seconds - last_batch_seconds, min(last_batch_seconds, _MAX_PAUSE_SECONDS))
 
 

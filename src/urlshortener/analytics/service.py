@@ -267,10 +267,10 @@ class AnalyticsService:
         return dict(Counter(clicks).most_common())
 
     async def _top_codes(self, period: Period, limit: int) -> Sequence[str]:
-        """Keep the last large ranking, because an open page asks for it every few seconds."""
-        kept = self._ranking
-        if kept and (kept.period, kept.limit) == (period, limit) and self.now() < kept.read_at + _RANKING_LIFETIME:
-            return kept.codes
+        """Return the most clicked codes. A large ranking is cached, because open pages request it every few seconds."""
+        last = self._ranking
+        if last and (last.period, last.limit) == (period, limit) and self.now() < last.read_at + _RANKING_LIFETIME:
+            return last.codes
         codes, total = await self.top_of_period(FIRST_SPACE, period, limit, 0)
         if total > _MANY_LINKS:
             self._ranking = _Ranking(period, limit, codes, self.now())

@@ -1,7 +1,7 @@
 """Reads browser, system and device from a user agent.
 
-The tables list only common values; everything else is OTHER. Versions are ignored, because
-browsers no longer report them accurately.
+The tables list only common values; everything else is OTHER. Versions are ignored, because browsers no longer report
+them accurately.
 """
 
 import re

@@ -183,7 +183,7 @@ class Services:
             await warn_about_unused_links(self._settings, stores.links)
             if stores.analytics is not None:
                 stack.push_async_callback(stores.analytics.close)
-                # A read, because a full Redis refuses writes until the background tasks have freed memory.
+                # Test with a read: a full Redis refuses writes until the background tasks have freed memory.
                 await _wait_for("stats", partial(stores.analytics.get, ALL_LINKS))
             tasks = [asyncio.create_task(run(), name=name) for name, run in self._background.items()]
             if stores.spool is not None:

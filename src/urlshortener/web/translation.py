@@ -104,7 +104,7 @@ def local_time(at: datetime, zone: tzinfo, pattern: str = _DATE_AND_TIME) -> str
 
 
 def local_end(at: datetime, zone: tzinfo) -> str:
-    """Format the end of a period. At midnight, this is its last day, as people have entered it."""
+    """Format the end of a period. If it ends at midnight, show its last day, as the user entered it."""
     local = at.astimezone(zone)
     return format_date(local.date() - timedelta(days=1)) if local.time() == time() else local_time(at, zone)
 

@@ -220,7 +220,7 @@ class ClicksReader:
         )
 
     def _first_day_of_graph(self, view: View) -> date:
-        """Earlier clicks are only kept as sums."""
+        """Return the first day that the graph can show. Earlier clicks are only kept as sums."""
         return self._analytics.first_series_day if view.value is None else self._analytics.first_single_day
 
     def _periods(self, view: View, subject: str | LinkGroup) -> tuple[Period, Period | None]:

@@ -170,7 +170,7 @@ class LinkPages:
             response = qr_code(origin, link.code, file_type, style)
         except InvalidParameter:
             return redirect(link_url(link.code) + "?unreadable=1#qr-code")
-        if request.query_params:  # unlike a link, a form cannot ask for a download
+        if request.query_params:  # sent by the form, which has no `download` attribute
             response.headers["Content-Disposition"] = response.headers["Content-Disposition"].replace(
                 "inline", "attachment", 1
             )

@@ -57,8 +57,8 @@ class ListView:
     domain: str = ""
     target: str = ""  # an exact URL
     state: str = ""  # a key of STATES
-    since: date | None = None  # the first day on which the links were created
-    until: date | None = None  # the last one
+    since: date | None = None  # only links created on or after this day
+    until: date | None = None  # only links created on or before this day
     sort: str = CREATED  # a key of SORTS
     period: str = ""  # a key of PERIODS
     after: str = ""  # the cursor of the page
@@ -108,10 +108,10 @@ class ListView:
 
     @property
     def is_filtered(self) -> bool:
-        return bool(self.q or self.state or self.is_narrowed)
+        return bool(self.q or self.state or self.has_other_filters)
 
     @property
-    def is_narrowed(self) -> bool:
+    def has_other_filters(self) -> bool:
         """Whether there are filters other than the text and the state."""
         return any((self.tag, self.domain, self.target, self.since, self.until))
 

@@ -106,8 +106,8 @@ class LivePage:
     def _by_second(self, loop_time: float) -> list[int]:
         """Return the number of waiting clicks in each of the last seconds.
 
-        This process may lack some seconds, because other replicas answered those requests. They repeat the previous
-        number.
+        This process has no sample for a second in which another replica answered the request. The previous sample is
+        used instead.
         """
         counts = [0] * _SHOWN_SECONDS
         for at, waiting in self._waiting:

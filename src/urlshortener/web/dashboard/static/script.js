@@ -236,7 +236,7 @@ document.addEventListener("keydown", (event) => {
   if (!usesShortcuts() || event.target.closest("dialog")) return;
   if (event.target.matches("input:not([type=checkbox]), select, textarea")) {
     if (event.key === "Escape" && document.getElementById("shortcuts")) event.target.blur();
-    // The empty box has the focus when the list appears. No URL begins with these keys.
+    // The URL field has the focus when the list appears. While it is empty, / and ? are shortcuts: no URL begins with them.
     if (!event.target.matches(".shorten #url:placeholder-shown") || !"/?".includes(event.key)) return;
   }
   const actions = { "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1) };
