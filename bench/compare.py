@@ -30,11 +30,11 @@ def _shortener(run: Run, version: Version, *, broker: bool) -> Service:
     return service
 
 
-def _publishing(run: Run, version: Version) -> float:
-    service = _shortener(run, version, broker=True)
-    load = run.load(service.urls[0], run.requests())
+def _redirects_in_one_second(run: Run, service: Service, *, broker: bool) -> float:
+    """Return the rate of redirects. With a broker, it includes the time until their events are confirmed."""
+    load = run.load(service.urls[0], run.requests(), seconds=1)
     run.check(f"{load.errors} errors", holds=not load.errors)
-    return load.completed / (load.seconds + publishing.seconds_until_confirmed(service))
+    return load.completed / (load.seconds + (publishing.seconds_until_confirmed(service) if broker else 0))
 
 
 def _bulk(run: Run, version: Version) -> float:
@@ -45,7 +45,6 @@ def _bulk(run: Run, version: Version) -> float:
 
 
 _RATES: dict[str, Callable[[Run, Version], float]] = {
-    "publishing": _publishing,
     "counting": lambda run, version: counting.count(run, 1, version).per_second,
     "bulk": _bulk,
 }
@@ -54,7 +53,7 @@ _RATES: dict[str, Callable[[Run, Version], float]] = {
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.compare", description=__doc__)
     parser.add_argument("commit")
-    parser.add_argument("rates", nargs="+", choices=["redirects", *_RATES])
+    parser.add_argument("rates", nargs="+", choices=["redirects", "publishing", *_RATES])
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, contextlib.closing(Shared(USUAL)) as shared:
         archive = subprocess.check_output(["git", "archive", arguments.commit, "src"], cwd=_ROOT, timeout=60)
@@ -65,8 +64,8 @@ def main() -> None:
 
 def _compare(run: Run, name: str, commit: str, earlier: Path) -> None:
     """Start new processes for each measurement, because even identical processes differ in speed."""
-    if name == "redirects":
-        _compare_redirects(run, commit, earlier)
+    if name not in _RATES:
+        _compare_redirects(run, commit, earlier, broker=name == "publishing")
         return
     rates: dict[Path, list[float]] = {_ROOT: [], earlier: []}
     for root in run.alternate(_ROOT, earlier):
@@ -76,17 +75,16 @@ def _compare(run: Run, name: str, commit: str, earlier: Path) -> None:
     run.figure("median", "1/s", rates[_ROOT], baseline=rates[earlier], baseline_name=commit)
 
 
-def _compare_redirects(run: Run, commit: str, earlier: Path) -> None:
+def _compare_redirects(run: Run, commit: str, earlier: Path, *, broker: bool) -> None:
     """Switch between two running processes every second, because the speed of a shared machine changes quickly."""
     ratios = []
     for _ in range(_PROCESS_PAIRS):
         with contextlib.closing(run):
-            new, old = (_shortener(run, {"PYTHONPATH": str(root / "src")}, broker=False) for root in (_ROOT, earlier))
+            new, old = (_shortener(run, {"PYTHONPATH": str(root / "src")}, broker=broker) for root in (_ROOT, earlier))
             for turn in range(_TURNS):
                 order = (new, old) if turn % 2 else (old, new)
-                loads = {service: run.load(service.urls[0], run.requests(), seconds=1) for service in order}
-                run.check("no errors", holds=not any(load.errors for load in loads.values()))
-                ratios.append(loads[new].per_second / loads[old].per_second)
+                rates = {service: _redirects_in_one_second(run, service, broker=broker) for service in order}
+                ratios.append(rates[new] / rates[old])
     low, median, high = statistics.quantiles(ratios)
     run.log(f"median: {median:.3f} × {commit}; quartiles: {low:.2f} and {high:.2f}", is_permanent=True)
 
