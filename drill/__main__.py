@@ -122,7 +122,7 @@ def _write(folder: Path, *, page: bool) -> int:
 
 
 class _Progress:
-    """Prints each step on its own line. Others overwrite each other on a terminal, or else appear every 10 s."""
+    """Prints all steps and warnings. Other lines overwrite each other on a terminal, or else appear every 10 s."""
 
     def __init__(self) -> None:
         self._started = self._last = time.monotonic()
@@ -130,7 +130,7 @@ class _Progress:
     def __call__(self, message: str) -> None:
         now = time.monotonic()
         line = f"{(now - self._started) / 60:6.1f} min  {message}"
-        if message.startswith("step"):
+        if message.startswith(("step", "warning")):
             print(f"\r\x1b[K{line}" if sys.stdout.isatty() else line, flush=True)
         elif sys.stdout.isatty():
             print(f"\r\x1b[K{line[: shutil.get_terminal_size().columns - 1]}", end="", flush=True)

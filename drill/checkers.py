@@ -123,19 +123,19 @@ def wrong_answers(evidence: Evidence) -> Iterator[Violation]:
 
 def creates(evidence: Evidence) -> Iterator[Violation]:
     """Check that every node has all acknowledged links, and that no idempotency key has created two links."""
-    acknowledged: dict[str, set[str]] = defaultdict(set)
+    acknowledged: dict[str, dict[str, int]] = defaultdict(dict)  # key → code → when the request was sent
     for request in evidence.log.of(Stream.CREATE):
         if request.is_ok:
-            acknowledged[request.key].add(request.detail)
+            acknowledged[request.key][request.detail] = request.sent_ns
     for key, codes in acknowledged.items():
         if len(codes) > 1:
             yield Violation("duplicated create", f"{key} returned {sorted(codes)}", len(codes) - 1)
     requested = {request.key for request in evidence.log.of(Stream.CREATE)}
     for node, links in evidence.links.items():
         for key, codes in acknowledged.items():
-            for code in codes:
+            for code, at_ns in codes.items():
                 if links.get(code) != target_of(key):
-                    yield Violation("lost create", f"{key}: {code} on {node} leads to {links.get(code)}")
+                    yield Violation("lost create", f"{key}: {code} on {node} leads to {links.get(code)}", at_ns=at_ns)
         created = Counter(links.values())
         for key in requested:
             if created[target_of(key)] > 1:

@@ -16,6 +16,7 @@ from drill.servers import (
     PASSWORD,
     PROGRAM,
     PROXIES,
+    RECOVERY_SECONDS,
     Epmd,
     Etcd,
     Member,
@@ -96,7 +97,7 @@ class Cluster:
         self._wait(self.rabbitmq[0])  # if all nodes started together, they would wait for each other
         self._launch(*self.rabbitmq[1:])
         self._wait(*self.rabbitmq)
-        wait_for(lambda: self.rabbitmq[0].is_clustered, "RabbitMQ with three nodes", 60)
+        self._wait_for_rabbitmq()
         # The services create the queue, which gets a replica only on RabbitMQ nodes that are already running.
         self._launch(*self.shorteners, *self.analytics)
         self._wait(*self.shorteners, *self.analytics)
@@ -105,12 +106,26 @@ class Cluster:
         self.wait_until_healthy()
         self._log(f"three nodes started in {time.monotonic() - started:.0f} s")
 
-    def wait_until_healthy(self, within_seconds: float = 90) -> None:
+    def wait_until_healthy(self) -> None:
         """Wait until every server answers and every replica is connected."""
-        wait_for(self._postgresql_is_complete, "PostgreSQL with two replicas", within_seconds)
-        wait_for(self._redis_is_complete, "Redis with two replicas", within_seconds)
-        wait_for(lambda: self.rabbitmq[0].is_clustered, "RabbitMQ with three nodes", within_seconds)
+        wait_for(self._postgresql_is_complete, "PostgreSQL with two replicas", RECOVERY_SECONDS)
+        wait_for(self._redis_is_complete, "Redis with two replicas", RECOVERY_SECONDS)
+        self._wait_for_rabbitmq()
         self._wait(*self.members)
+
+    def _wait_for_rabbitmq(self) -> None:
+        """Wait until all nodes are in one cluster. If a node does not rejoin, restart it once, as an operator would."""
+        with contextlib.suppress(AssertionError):
+            wait_for(self._rabbitmq_is_complete, "RabbitMQ with three nodes", RECOVERY_SECONDS, every_seconds=1)
+            return
+        for member in self.rabbitmq:
+            if member.running_nodes <= 1:
+                self._log(f"warning: restarting {member}, which has not rejoined. Its log:\n{member.log_tail(10)}")
+                member.kill()
+        wait_for(self._rabbitmq_is_complete, "RabbitMQ with three nodes", RECOVERY_SECONDS, every_seconds=1)
+
+    def _rabbitmq_is_complete(self) -> bool:
+        return all(member.running_nodes == len(NODES) for member in self.rabbitmq)
 
     def replicate_synchronously(self, synchronously: bool) -> None:
         """Set whether commits of PostgreSQL wait for a standby."""

@@ -12,12 +12,11 @@ import signal
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 
 import redis
 
 from drill.cluster import QUEUE, Cluster
-from drill.servers import NODES, PRIMARY_LEASE, Member, Postgresql, Rabbitmq, Service, wait_for
+from drill.servers import NODES, PRIMARY_LEASE, RECOVERY_SECONDS, Member, Postgresql, Rabbitmq, Service, wait_for
 from urlshortener.analytics.redis.repository import GRACE_SECONDS
 
 DOWN_SECONDS = 30.0
@@ -177,6 +176,19 @@ def _all_down(what: str, members: Callable[[Cluster], Sequence[Member]]) -> Faul
     return Fault(f"all {what}", f"down {DOWN_SECONDS:g} s", inject, DOWN_SECONDS + 30)
 
 
+def _all_postgresql_down(cluster: Cluster, rng: random.Random) -> str:
+    """Kill all instances, and restart the primary before the standbys.
+
+    In another order, Patroni may promote a standby that lacks the last commits (docs/high-availability.md).
+    """
+    primary = cluster.primary()
+    with kept_down([member for member in cluster.postgresql if member is not primary]):
+        with kept_down([primary]):
+            time.sleep(DOWN_SECONDS)
+        wait_for(lambda: primary.is_primary, f"{primary} is the primary again", RECOVERY_SECONDS)
+    return "all PostgreSQL"
+
+
 def _spool_disk_full(cluster: Cluster, rng: random.Random) -> str:
     """Set a file size limit of 0, so that all writes of a shortener fail, as on a full disk."""
     shortener = rng.choice(cluster.shorteners)
@@ -332,7 +344,7 @@ def _nothing_sent(primary: Postgresql) -> Iterator[None]:
 
     If the standbys were frozen instead, the kernel would keep the data for them, and it would not be lost.
     """
-    senders = [pid for pid in primary.pids if b"walsender" in Path(f"/proc/{pid}/cmdline").read_bytes()]
+    senders = [int(pid) for pid in primary.run_sql("SELECT pid FROM pg_stat_replication").split()]
     assert len(senders) >= len(NODES) - 1, f"{primary} sends to {len(senders)} replicas"
     for pid in senders:
         os.kill(pid, signal.SIGSTOP)
@@ -414,7 +426,7 @@ LONG = [
     Fault("node of the primary", f"down {DOWN_SECONDS:g} s", _node_down, DOWN_SECONDS + 30),
     _all_down("Redis", lambda cluster: cluster.redis),
     _all_down("RabbitMQ", lambda cluster: cluster.rabbitmq),
-    _all_down("PostgreSQL", lambda cluster: cluster.postgresql),
+    Fault("all PostgreSQL", f"down {DOWN_SECONDS:g} s", _all_postgresql_down, DOWN_SECONDS + 30),
     SERVICES_RESTARTED,
     _rolling(
         lambda c: [

@@ -165,7 +165,7 @@ def run_scenario(  # noqa: PLR0917
     delivery_seconds, undelivered = _wait_for_delivery(cluster, plan)
     evidence = _evidence(cluster, plan, requests, undelivered, counted_before, is_audited=is_audited)
     fast_share = fast_path.share
-    violations = [*check(evidence), *_slow_redirects(fast_share)]
+    violations = [with_fault(each, injections) for each in (*check(evidence), *_slow_redirects(fast_share))]
     if not violations:
         Path(plan.request_log).unlink()
     result = Result(
@@ -211,9 +211,12 @@ def _prepare(cluster: Cluster, plan: LoadPlan, *, is_audited: bool) -> int:
 
 def _inject(cluster: Cluster, fault: Fault, rng: random.Random) -> Injection:
     started_ns, started_at = time.monotonic_ns(), time.time()
-    target = fault.inject(cluster, rng)
-    fault_ended_ns = time.monotonic_ns()
-    cluster.wait_until_healthy(150)
+    try:
+        target = fault.inject(cluster, rng)
+        fault_ended_ns = time.monotonic_ns()
+        cluster.wait_until_healthy()
+    except AssertionError as error:
+        raise AssertionError(f"{error} (fault: {fault.name})") from error
     promoted_seconds = cluster.promoted_at() - started_at
     return Injection(
         fault.name,
@@ -224,6 +227,15 @@ def _inject(cluster: Cluster, fault: Fault, rng: random.Random) -> Injection:
         time.monotonic_ns(),
         promoted_seconds if promoted_seconds > 0 else None,
     )
+
+
+def with_fault(violation: Violation, injections: Sequence[Injection]) -> Violation:
+    """Add the name of the fault that is closest in time, if the violation concerns a single request."""
+    if not violation.at_ns:
+        return violation
+    at_ns = violation.at_ns
+    closest = min(injections, key=lambda each: max(each.started_ns - at_ns, at_ns - each.recovered_ns))
+    return replace(violation, detail=f"{violation.detail} (fault: {closest.fault})")
 
 
 def _wait_for_delivery(cluster: Cluster, plan: LoadPlan) -> tuple[float, dict[str, float]]:

@@ -33,6 +33,8 @@ PRIMARY_LEASE = "/service/drill/leader"  # Patroni's key in etcd
 PROGRAM = ("urlshortener",)
 
 RESTART_SECONDS = 0.5  # until the supervisor restarts a server; for Redis, the manifests define a longer time
+# A time limit, not a goal. Under load on two slow cores, a RabbitMQ node needs 70 s to start.
+RECOVERY_SECONDS = 200.0
 
 # In production, a PostgreSQL operator does the work of Patroni. The timeouts are the same.
 _PATRONI = {
@@ -83,7 +85,7 @@ class Member(Server):
     """A server of a node. The cluster's supervisor restarts it whenever it exits."""
 
     restart_seconds = RESTART_SECONDS
-    start_seconds = 90.0
+    start_seconds = RECOVERY_SECONDS
 
     def __init__(self, role: str, address: str, port: int) -> None:
         self.role, self.address, self.port = role, address, port
@@ -145,6 +147,7 @@ class Postgresql(Member):
     """PostgreSQL, managed by Patroni. Signals are sent to both."""
 
     system_user = "postgres"
+    stop_seconds = 60.0
 
     def __init__(self, address: str) -> None:
         super().__init__("postgresql", address, 5432)
@@ -235,6 +238,7 @@ class Epmd(Member):
 
 class Rabbitmq(Member):
     system_user = "rabbitmq"
+    stop_seconds = 60.0
 
     def __init__(self, address: str, cookie: str) -> None:
         super().__init__("rabbitmq", address, 5672)
@@ -280,14 +284,19 @@ class Rabbitmq(Member):
 
     def evaluate(self, erlang: str, limit_seconds: float = 15) -> str:
         """Evaluate an Erlang expression in the node."""
-        how = ["-name", self.node, "-c", self._cookie, "-e"]
+        # Each call has its own node name (-h), because simultaneous calls with the same name disconnect each other.
+        how = ["-name", self.node, "-c", self._cookie, "-h", f"drill{secrets.token_hex(4)}", "-e"]
         answer = self._run("erl_call", *how, stdin=f"{erlang}.\n", limit_seconds=limit_seconds)
         assert answer.startswith("{ok, "), f"{erlang}: {answer}"
         return answer.removeprefix("{ok, ").removesuffix("}")
 
     @property
-    def is_clustered(self) -> bool:
-        return self.evaluate("length(rabbit_mnesia:cluster_nodes(running))") == str(len(NODES))
+    def running_nodes(self) -> int:
+        """How many nodes run in its cluster, including itself. 0 if it is not running or does not answer."""
+        count = "case rabbit:is_running() of true -> length(rabbit_mnesia:cluster_nodes(running)); false -> 0 end"
+        with contextlib.suppress(AssertionError, subprocess.SubprocessError):
+            return int(self.evaluate(count))
+        return 0
 
     def leader_of(self, queue: str) -> str:
         """The address of the node that leads a quorum queue."""

@@ -12,7 +12,7 @@ from drill.goals import missed
 from drill.impact import Injection, figures
 from drill.report import chart_of, write_report
 from drill.request_log import Outcome, Request, RequestLog, Stream
-from drill.run_scenario import Result
+from drill.run_scenario import Result, with_fault
 from drill.sampler import Sample
 from drill.suites import describe_failure, has_passed, short
 
@@ -157,3 +157,12 @@ def test_a_failure_is_described_by_its_step_and_an_example_of_each_violation() -
         "  expected, but not found: duplicated",
         "  lost (4): hot: 7 < 10",
     ]
+
+
+@pytest.mark.parametrize(
+    ("at", "detail"),
+    [(0, "gone"), (9, "gone (fault: first)"), (19, "gone (fault: first)"), (29, "gone (fault: second)")],
+)
+def test_a_violation_of_a_single_request_names_the_closest_fault(at: int, detail: str) -> None:
+    injections = [Injection("first", "", "", 10, 11, 20), Injection("second", "", "", 30, 31, 40)]
+    assert with_fault(Violation("lost create", "gone", at_ns=at), injections).detail == detail
