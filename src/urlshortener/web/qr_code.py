@@ -5,19 +5,20 @@ import struct
 import zlib
 from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import groupby
+from functools import cache
 from typing import Annotated, Literal
 
-import segno
 from fastapi import Query
 from starlette.responses import Response
 
 from urlshortener.errors import InvalidParameter
+from urlshortener.web.qr_matrix import qr_matrix
 
 FileType = Literal["svg", "png"]
 MEDIA_TYPES: dict[FileType, str] = {"svg": "image/svg+xml", "png": "image/png"}
 
 _TRANSPARENT = "transparent"
+_STEP = re.compile("0*1+")  # light modules, and the dark ones after them
 _MIN_CONTRAST = 100  # minimum brightness difference on a scale of 0 to 255; yellow and white differ by only 29
 
 
@@ -61,21 +62,32 @@ def qr_code(origin: str, code: str, file_type: FileType, style: QrCodeStyle = _D
     the scheme and host of short URLs.
     """
     color, background = _colors(style)
-    symbol = _symbol(origin, code, style)
+    modules = _modules(origin, code, style)
     draw = _svg if file_type == "svg" else _png
     name = re.sub("[^A-Za-z0-9_-]+", "-", code)
     headers = {"Content-Disposition": f'inline; filename="{name}.{file_type}"'}
-    return Response(draw(symbol.matrix, style, color, background), headers=headers, media_type=MEDIA_TYPES[file_type])
+    return Response(draw(modules, style, color, background), headers=headers, media_type=MEDIA_TYPES[file_type])
 
 
 def inline_qr_code(origin: str, code: str) -> str:
     """Return the QR code of a link as an `svg` element without a size, for use in a page."""
-    return _symbol(origin, code, _DEFAULT_STYLE).svg_inline(omitsize=True, light="#fff", svgclass=None, lineclass=None)
+    modules, margin = _modules(origin, code, _DEFAULT_STYLE), _DEFAULT_STYLE.margin
+    width = len(modules) + 2 * margin
+    lines = (f"M{margin} {y}.5{''.join(map(_stroke, _STEP.findall(row)))}" for y, row in enumerate(modules, margin))
+    return (
+        f'<svg viewBox="0 0 {width} {width}"><path fill="#fff" d="M0 0h{width}v{width}H0z"/>'
+        f'<path stroke="#000" d="{"".join(lines)}"/></svg>'
+    )
 
 
-def _symbol(origin: str, code: str, style: QrCodeStyle) -> segno.QRCode:
-    # There are eight masks for a QR code. All are readable, and choosing the best one would take five times as long.
-    return segno.make_qr(f"{origin}/{code}?qr", error=style.error_correction, mask=0)
+@cache
+def _stroke(step: str) -> str:
+    """Skip the light modules, and draw a line through the dark ones. This needs less markup than rectangles."""
+    return f"m{step.count('0')} 0h{step.count('1')}"
+
+
+def _modules(origin: str, code: str, style: QrCodeStyle) -> Sequence[str]:
+    return qr_matrix(f"{origin}/{code}?qr", style.error_correction)
 
 
 def _colors(style: QrCodeStyle) -> tuple[bytes, bytes | None]:
@@ -106,17 +118,13 @@ def _brightness(color: bytes) -> float:
     return 0.299 * red + 0.587 * green + 0.114 * blue
 
 
-def _svg(modules: Sequence[bytearray], style: QrCodeStyle, color: bytes, background: bytes | None) -> str:
+def _svg(modules: Sequence[str], style: QrCodeStyle, color: bytes, background: bytes | None) -> str:
     """Draw one path with a rectangle for each horizontal run of dark modules."""
     width = len(modules) + 2 * style.margin
     path = []
     for y, row in enumerate(modules, style.margin):
-        x = style.margin
-        for is_dark, run in groupby(row):
-            length = len(list(run))
-            if is_dark:
-                path.append(f"M{x} {y}h{length}v1h-{length}z")
-            x += length
+        for run in re.finditer("1+", row):
+            path.append(f"M{style.margin + run.start()} {y}h{len(run[0])}v1h-{len(run[0])}z")
     behind = "" if background is None else f'<path fill="#{background.hex()}" d="M0 0h{width}v{width}H0z"/>'
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{style.size}" height="{style.size}" '
@@ -125,7 +133,7 @@ def _svg(modules: Sequence[bytearray], style: QrCodeStyle, color: bytes, backgro
     )
 
 
-def _png(modules: Sequence[bytearray], style: QrCodeStyle, color: bytes, background: bytes | None) -> bytes:
+def _png(modules: Sequence[str], style: QrCodeStyle, color: bytes, background: bytes | None) -> bytes:
     """Draw an image with a palette of two colours.
 
     A module is a whole number of pixels wide. The remaining pixels are added to the margin.
@@ -136,7 +144,7 @@ def _png(modules: Sequence[bytearray], style: QrCodeStyle, color: bytes, backgro
         raise InvalidParameter(f"size must be at least {width} for this link and margin.", "size")
     before = (style.size - scale * len(modules)) // 2
     after = style.size - scale * len(modules) - before
-    lines = [_png_line("0" * before + "".join(str(bit) * scale for bit in row), style.size) for row in modules]
+    lines = [_png_line("0" * before + "".join(bit * scale for bit in row), style.size) for row in modules]
     empty = _png_line("0", style.size)
     pixels = empty * before + b"".join(line * scale for line in lines) + empty * after
     return b"".join(

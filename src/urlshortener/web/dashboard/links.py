@@ -157,7 +157,7 @@ class LinkPages:
         page = await self._links.list(principal, QR_CODES_ON_A_PAGE, after, view.selection)
         total = await self._links.count(principal, view.selection, MAX_QR_CODES)
         cursor = format_cursor(page.next) if page.next else None
-        return await qr_codes_page(request, page.links, origin, back_url, total=total, cursor=cursor)
+        return qr_codes_page(request, page.links, origin, back_url, total=total, cursor=cursor)
 
     async def show_qr_code(self, request: Request, principal: Principal) -> Response:
         """Send the QR code of a link as an SVG or PNG file."""

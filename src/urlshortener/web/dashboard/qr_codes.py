@@ -39,10 +39,10 @@ async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, ba
         return Response(await _zip_file(links, origin), headers=headers, media_type="application/zip")
     rest = links[page_start(request, "start") :]
     cursor = "" if len(rest) > QR_CODES_ON_A_PAGE else None
-    return await qr_codes_page(request, rest[:QR_CODES_ON_A_PAGE], origin, back_url, total=len(links), cursor=cursor)
+    return qr_codes_page(request, rest[:QR_CODES_ON_A_PAGE], origin, back_url, total=len(links), cursor=cursor)
 
 
-async def qr_codes_page(
+def qr_codes_page(
     request: Request, links: Sequence[Link], origin: str, back_url: str, *, total: int, cursor: str | None
 ) -> Response:
     """Return a page with these links. `cursor` is passed to the next page; it is None if this is the last one.
@@ -55,7 +55,7 @@ async def qr_codes_page(
     has_next = cursor is not None and end < MAX_QR_CODES
     return render(
         "qr_codes.html",
-        images=await asyncio.to_thread(lambda: [(link, inline_qr_code(origin, link.code)) for link in links]),
+        images=[(link, inline_qr_code(origin, link.code)) for link in links],
         start=start,
         end=end,
         total=total,
