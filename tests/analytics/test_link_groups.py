@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.analytics.accesses import access
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
-from urlshortener.analytics.link_groups import LinkGroup, LinkGroups
+from urlshortener.analytics.link_groups import Detail, LinkGroup, LinkGroups
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.database import sqlite
 
@@ -22,11 +22,9 @@ async def test_sums_are_the_same_before_and_after_days_are_archived(tmp_path: Pa
     stats = SqliteAnalytics(tmp_path / "stats.db", retention=timedelta(days=400), clock=lambda: now)
     groups = LinkGroups(stats, archive, lambda: seconds)
 
-    async def clicks(*, with_quarter_hours: bool = False) -> list[tuple[int, int, int, int]]:
+    async def clicks(detail: Detail = Detail.VALUES) -> list[tuple[int, int, int, int]]:
         """Return the clicks, those on `dog`, and those from 10:00 to 10:15, for each day with clicks."""
-        days = await groups.days(
-            PETS, range(TODAY - 1, TODAY + 1), day_number(now), with_quarter_hours=with_quarter_hours
-        )
+        days = await groups.days(PETS, range(TODAY - 1, TODAY + 1), day_number(now), detail)
         return [(day, sums["8c"], sums["7dog"], sums.get("940", 0)) for day, sums in days.items() if sums.get("8c")]
 
     try:
@@ -41,7 +39,9 @@ async def test_sums_are_the_same_before_and_after_days_are_archived(tmp_path: Pa
         await stats.clean_up(now)
         await stats.move_closed_days(archive.save)
         groups = LinkGroups(stats, archive, lambda: seconds)
-        assert await clicks(with_quarter_hours=True) == [(TODAY, 4, 3, 4)]
+        totals = await groups.days(PETS, range(TODAY - 1, TODAY + 1), day_number(now), Detail.TOTALS)
+        assert totals == {TODAY - 1: {"8c": 0, "8b": 0}, TODAY: {"8c": 4, "8b": 0}}
+        assert await clicks(Detail.QUARTER_HOURS) == [(TODAY, 4, 3, 4)]
     finally:
         await stats.close()
         await database.close()

@@ -183,6 +183,9 @@ class FakeLinkRepository:
     async def find_created(self, first_key: str, last_key: str, *, space: str = "") -> Sequence[Link]:
         raise NotImplementedError
 
+    async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
+        raise NotImplementedError
+
     async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:
         await self._called("find_tagged")
         return [link.code for link in self.primary.values() if tag in link.tags and not link.is_deleted][:limit]

@@ -570,6 +570,13 @@ async def test_links_are_found_by_their_idempotency_keys(store: SqlLinkRepositor
     assert await store.find_created("c-", "c-~") == []
 
 
+async def test_the_codes_of_matching_links_are_found(store: SqlLinkRepository) -> None:
+    await store.add_many([draft(code, tags=("pet",)) for code in ("cat", "dog", "gone")] + [draft("fox")])
+    await store.delete("gone", later())
+    assert sorted(await store.find_codes(LinkFilter(tag="pet"), 9)) == ["cat", "dog"]
+    assert len(await store.find_codes(LinkFilter(tag="pet"), 1)) == 1
+
+
 async def test_tags_are_counted(store: SqlLinkRepository) -> None:
     tags = [("a", "b"), ("a", "b"), ("a",), ('quoted "c"', "größe"), ('ends with "a',), ()]
     await store.add_many([draft(f"code-{number}", tags=each) for number, each in enumerate(tags)])

@@ -1,13 +1,14 @@
 """Adds up the clicks on many links, for example on all links with a tag."""
 
 import asyncio
-from collections import OrderedDict
-from collections.abc import Callable, Mapping, Sequence
+from collections import OrderedDict, defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import IntEnum
 
 from urlshortener.analytics.access_record import DAYS_OPEN
 from urlshortener.analytics.day_archive import DayArchive
-from urlshortener.analytics.day_record import BOTS, CLICKS, LINK, DayRecord, merge, only_quarter_hours
+from urlshortener.analytics.day_record import BOTS, CLICKS, LINK, DayClicks, DayRecord, merge, only_quarter_hours
 from urlshortener.analytics.repository import AnalyticsRepository
 
 MAX_LINKS = 1_000
@@ -26,10 +27,18 @@ class LinkGroup:
     codes: tuple[str, ...]
 
 
+class Detail(IntEnum):
+    """What a sum must contain. Each level includes the previous ones, and takes longer to read."""
+
+    TOTALS = 1  # clicks, and clicks by bots
+    VALUES = 2  # clicks by source, country and so on, and by link
+    QUARTER_HOURS = 3
+
+
 @dataclass(frozen=True, slots=True)
 class _Sum:
     record: DayRecord
-    has_quarter_hours: bool
+    detail: Detail
     read_at: float
 
 
@@ -52,9 +61,7 @@ class LinkGroups:
         self._clock = clock
         self._groups: OrderedDict[LinkGroup, _Sums] = OrderedDict()
 
-    async def days(
-        self, group: LinkGroup, days: range, today: int, *, with_quarter_hours: bool = False
-    ) -> Mapping[int, DayRecord]:
+    async def days(self, group: LinkGroup, days: range, today: int, detail: Detail) -> Mapping[int, DayRecord]:
         """Return the sums by day. Days that have been merged into months are not supported.
 
         In a sum, the key `7cat` is the number of clicks by people on the link `cat`.
@@ -62,17 +69,11 @@ class LinkGroups:
         sums = self._sums_of(group)
         days = days[: max(0, today + 2 - days.start)]  # the clock of a shortener may be ahead
         async with sums.lock:
-            missing = [
-                day for day in days if not self._is_current(sums.by_day.get(day), day, today, with_quarter_hours)
-            ]
+            missing = [day for day in days if not self._is_current(sums.by_day.get(day), day, today, detail)]
             for start in range(0, len(missing), _DAYS_PER_STEP):
                 step = missing[start : start + _DAYS_PER_STEP]
-                read_at = self._clock()
-                found = await self._read(group.codes, range(step[0], step[-1] + 1), today, with_quarter_hours)
-                for day, records in found.items():
-                    has_quarter_hours = with_quarter_hours or step[0] > today - DAYS_OPEN.days
-                    sums.by_day[day] = _Sum(_add_up(records), has_quarter_hours, read_at)
-                    await asyncio.sleep(0)  # so that other tasks can run in between
+                add_up = self._add_up_totals if detail is Detail.TOTALS else self._add_up_records
+                sums.by_day.update(await add_up(group.codes, range(step[0], step[-1] + 1), today, detail))
         return {day: sums.by_day[day].record for day in days}
 
     def _sums_of(self, group: LinkGroup) -> _Sums:
@@ -82,12 +83,36 @@ class LinkGroups:
             self._groups.popitem(last=False)
         return sums
 
-    def _is_current(self, known: _Sum | None, day: int, today: int, with_quarter_hours: bool) -> bool:
-        if known is None or (with_quarter_hours and not known.has_quarter_hours):
+    def _is_current(self, known: _Sum | None, day: int, today: int, detail: Detail) -> bool:
+        if known is None or known.detail < detail:
             return False
         if day < today - DAYS_OPEN.days - 1:  # the sum is final
             return True
         return self._clock() < known.read_at + (_KEPT_SECONDS if day < today else _KEPT_SECONDS_TODAY)
+
+    async def _add_up_totals(self, codes: Sequence[str], days: range, today: int, detail: Detail) -> Mapping[int, _Sum]:
+        read_at = self._clock()
+        found: defaultdict[int, dict[str, DayClicks]] = defaultdict(dict)
+        for code, by_day in (await self._repository.clicks_by_day(codes, days[0], days[-1])).items():
+            for day, clicks in by_day.items():
+                found[day][code] = clicks
+        if _may_be_archived(days, today):  # read the archive last, because days are moved from the repository to it
+            for code, archived in (await self._archive.find_clicks(codes, days[0], days[-1])).items():
+                for day, clicks in archived:
+                    found[day][code] = clicks
+        return {day: _Sum(_totals(found[day].values()), detail, read_at) for day in days}
+
+    async def _add_up_records(
+        self, codes: Sequence[str], days: range, today: int, detail: Detail
+    ) -> Mapping[int, _Sum]:
+        read_at = self._clock()
+        if not _may_be_archived(days, today):  # only the archive stores quarter-hours separately
+            detail = Detail.QUARTER_HOURS
+        sums = {}
+        for day, records in (await self._read(codes, days, today, detail is Detail.QUARTER_HOURS)).items():
+            sums[day] = _Sum(_add_up(records), detail, read_at)
+            await asyncio.sleep(0)  # so that other tasks can run in between
+        return sums
 
     async def _read(
         self, codes: Sequence[str], days: range, today: int, with_quarter_hours: bool
@@ -95,7 +120,7 @@ class LinkGroups:
         """Return the records by day and code."""
         found = await asyncio.gather(*(self._repository.records_of_day(day, codes) for day in days))
         records: dict[int, dict[str, DayRecord]] = {day: dict(of_day) for day, of_day in zip(days, found, strict=True)}
-        if days[0] > today - DAYS_OPEN.days:  # recent days are never in the archive
+        if not _may_be_archived(days, today):
             return records
         # Read the archive last, because days are moved from the repository to it.
         for code, of_code in (await self._archive.find(codes, days[0], days[-1])).items():
@@ -106,6 +131,14 @@ class LinkGroups:
                 for day, record in of_code:
                     records[day][code] = {**records[day].get(code, {}), **record}
         return records
+
+
+def _may_be_archived(days: range, today: int) -> bool:
+    return days[0] <= today - DAYS_OPEN.days
+
+
+def _totals(clicks: Collection[DayClicks]) -> DayRecord:
+    return {CLICKS: sum(each.clicks for each in clicks), BOTS: sum(each.bots for each in clicks)}
 
 
 def _add_up(records: Mapping[str, DayRecord]) -> DayRecord:

@@ -24,7 +24,7 @@ from urlshortener.analytics.day_record import (
     sum_records,
 )
 from urlshortener.analytics.dimensions import DIMENSIONS
-from urlshortener.analytics.link_groups import LinkGroup, LinkGroups
+from urlshortener.analytics.link_groups import Detail, LinkGroup, LinkGroups
 from urlshortener.analytics.link_spaces import LinkSpaces
 from urlshortener.analytics.repository import AnalyticsRepository, LinkStats, StatsPage
 from urlshortener.analytics.time_series import (
@@ -341,7 +341,7 @@ class AnalyticsService:
         """Return (day, record) pairs. A day may occur twice. A merged month is listed as its first day."""
         if isinstance(code, LinkGroup):
             days = range(day_number(period.start), day_number(period.end))
-            return list((await self._groups.days(code, days, day_number(self.today))).items())
+            return list((await self._groups.days(code, days, day_number(self.today), Detail.VALUES)).items())
         return (await self._records_of([code], period))[code]
 
     async def _records_of(
@@ -433,7 +433,8 @@ class AnalyticsService:
         last = buckets.starts[-1]
         rest = await self._quarter_hours(code, quarter_hours_between(last, end), with_bots=False)
         days = [day_number(start.astimezone(self.zone).date()) for start in buckets.starts[:-1]]
-        records = await self._groups.days(code, range(days[0], days[-1] + 1), day_number(self.today)) if days else {}
+        whole_days = range(days[0], days[-1] + 1) if days else range(0)
+        records = await self._groups.days(code, whole_days, day_number(self.today), Detail.TOTALS)
         clicks = [records[day].get(CLICKS, 0) - records[day].get(BOTS, 0) for day in days]
         return [*zip(buckets.starts, clicks, strict=False), (last, sum(rest.values()))]
 
@@ -455,9 +456,7 @@ class AnalyticsService:
         first, last = day_of(wanted[0], self.zone) - 1, day_of(wanted[-1], self.zone) + 1
         counts = Counter[int]()
         if isinstance(code, LinkGroup):
-            days = await self._groups.days(
-                code, range(first, last + 1), day_number(self.today), with_quarter_hours=True
-            )
+            days = await self._groups.days(code, range(first, last + 1), day_number(self.today), Detail.QUARTER_HOURS)
         else:
             days = await self._single_days(code, first, last)
             counts.update(await self._repository.earlier_quarter_hours(code, wanted))

@@ -177,6 +177,10 @@ class LinkRepository(Protocol):
         """
         ...
 
+    async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
+        """Return the codes of the links that match the filter, in any order, but at most `limit`."""
+        ...
+
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
         """Count the links that match the filter. Counting stops at `limit`, which is faster if many links match."""
         ...

@@ -428,6 +428,10 @@ class SqlLinkRepository:
         unique = links[-1].id if sort in (CREATED, CHANGED) else links[-1].code
         return LinkPage(_safe(links), PageCursor(rows[limit - 1][-1], unique))
 
+    async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
+        statement = select(links.c.code).where(*conditions_of(self._database, selection, self._now())).limit(limit)
+        return [row[0] for row in await self._database.read_slowly(partial(_all, statement=statement))]
+
     async def _has_few_matches(self, selection: LinkFilter) -> bool:
         return await self.count(selection, _MAX_SORTED) < _MAX_SORTED
 

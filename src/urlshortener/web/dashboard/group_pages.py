@@ -69,10 +69,15 @@ class GroupPages:
         if is_partial(request) and key in self._tagged:
             return self._tagged[key]
         selection = LinkFilter(tag=tag)
-        page = await self._links.list(principal, MAX_LINKS, None, selection, CLICKS)
-        total = len(page.links) if page.next is None else await self._links.count(principal, selection)
-        codes = sorted(link.code for link in page.links)  # so that the group stays the same if the ranking changes
-        tagged = self._tagged[key] = _Tagged(LinkGroup(tuple(codes)), total)
+        codes = await self._links.find_codes(principal, selection, MAX_LINKS + 1)
+        total = len(codes)
+        if total > MAX_LINKS:
+            codes = [
+                link.code for link in (await self._links.list(principal, MAX_LINKS, None, selection, CLICKS)).links
+            ]
+            total = await self._links.count(principal, selection)
+        # The codes are sorted, so that the group stays the same if their order changes.
+        tagged = self._tagged[key] = _Tagged(LinkGroup(tuple(sorted(codes))), total)
         self._tagged.move_to_end(key)
         if len(self._tagged) > _MAX_KEPT:
             self._tagged.popitem(last=False)
