@@ -180,7 +180,12 @@ class FakeLinkRepository:
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:
         raise NotImplementedError
 
-    async def find_created(self, first_key: str, last_key: str, *, space: str = "") -> Sequence[Link]:
+    async def find_created(
+        self, first_key: str, last_key: str, limit: int | None = None, *, space: str = ""
+    ) -> Sequence[Link]:
+        raise NotImplementedError
+
+    async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
         raise NotImplementedError
 
     async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:

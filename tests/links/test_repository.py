@@ -568,6 +568,8 @@ async def test_links_are_found_by_their_idempotency_keys(store: SqlLinkRepositor
     assert [link.code for link in await store.find_created("a-", "a-~")] == ["first", "second"]
     assert [link.code for link in await store.find_created("a-2", "a-2")] == ["second"]
     assert await store.find_created("c-", "c-~") == []
+    assert [link.code for link in await store.find_created("a-", "a-~", 1)] == ["first"]
+    assert [await store.count_created(prefix, prefix + "~") for prefix in ("a-", "b-", "c-")] == [2, 1, 0]
 
 
 async def test_the_codes_of_matching_links_are_found(store: SqlLinkRepository) -> None:

@@ -135,11 +135,17 @@ class LinkRepository(Protocol):
         """
         ...
 
-    async def find_created(self, first_key: str, last_key: str, *, space: str = "") -> Sequence[Link]:
+    async def find_created(
+        self, first_key: str, last_key: str, limit: int | None = None, *, space: str = ""
+    ) -> Sequence[Link]:
         """Return the links that were created with an idempotency key from `first_key` to `last_key`, sorted by key.
 
         Deleted links, and those whose key has been deleted, are left out.
         """
+        ...
+
+    async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
+        """Count the links that `find_created` would return without a limit."""
         ...
 
     async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:

@@ -172,13 +172,20 @@ class LinkService:
         counts = Counter(map(fold_case, chosen))
         return [_conflict(each, taken, counts) if isinstance(each, Draft) else each for each in drafts]
 
-    async def find_created(self, principal: Principal, key_prefix: str) -> Sequence[Link]:
+    async def find_created(self, principal: Principal, key_prefix: str, limit: int | None = None) -> Sequence[Link]:
         """Return the links that were created in the last 30 days with idempotency keys that begin with this text.
 
         They are sorted by key. Deleted links are left out.
         """
         principal.require(Role.EDITOR)
-        return await self._repository.find_created(key_prefix, key_prefix + _LAST_CHARACTER, space=principal.space)
+        return await self._repository.find_created(
+            key_prefix, key_prefix + _LAST_CHARACTER, limit, space=principal.space
+        )
+
+    async def count_created(self, principal: Principal, key_prefix: str) -> int:
+        """Count the links that `find_created` would return without a limit."""
+        principal.require(Role.EDITOR)
+        return await self._repository.count_created(key_prefix, key_prefix + _LAST_CHARACTER, space=principal.space)
 
     async def update(self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts) -> Link:
         """Change a link. Return its new state. `change.target` is the URL as the client sent it.

@@ -380,13 +380,22 @@ class SqlLinkRepository:
     async def delete_created_tag(self, name: str, *, space: str = "") -> None:
         await self._database.write(lambda connection: delete_tag(connection, space, name))
 
-    async def find_created(self, first_key: str, last_key: str, *, space: str = "") -> Sequence[Link]:
+    async def find_created(
+        self, first_key: str, last_key: str, limit: int | None = None, *, space: str = ""
+    ) -> Sequence[Link]:
         keys = idempotency_keys.c
-        is_between = and_(keys.owner == space, keys.key >= first_key, keys.key <= last_key)
         joined = links.join(idempotency_keys, keys.link_id == links.c.id)
-        statement = select(*_COLUMNS).select_from(joined).where(is_between, IS_NOT_DELETED).order_by(keys.key)
-        rows = await self._database.read(lambda connection: _all(connection, statement))
+        created = select(*_COLUMNS).select_from(joined).where(_has_key(first_key, last_key, space), IS_NOT_DELETED)
+        rows = await self._database.read(partial(_all, statement=created.order_by(keys.key).limit(limit)))
         return _safe(map(_link, rows))
+
+    async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
+        # Subtracting the deleted links is much faster than looking up the link of each key.
+        created = select(func.count()).where(_has_key(first_key, last_key, space))
+        deleted = created.where(idempotency_keys.c.link_id.in_(select(links.c.id).where(~IS_NOT_DELETED)))
+        statement = select(created.scalar_subquery() - deleted.scalar_subquery())
+        ((count,),) = await self._database.read_slowly(partial(_all, statement=statement))
+        return int(count)
 
     async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:
         selection = LinkFilter(tag=tag, space=space)
@@ -489,6 +498,11 @@ def _by_code(codes: Iterable[str], found: Sequence[Link]) -> dict[str, Link]:
     ranked = sorted(found, key=lambda link: (link.code != fold_case(link.code), link.created_at, link.id), reverse=True)
     in_any_case = {fold_case(link.code): link for link in ranked}
     return {code: link for code in codes if (link := exact.get(code) or in_any_case.get(fold_case(code)))}
+
+
+def _has_key(first: str, last: str, space: str) -> ColumnElement[bool]:
+    keys = idempotency_keys.c
+    return and_(keys.owner == space, keys.key >= first, keys.key <= last)
 
 
 def _is_live_in(space: str) -> ColumnElement[bool]:

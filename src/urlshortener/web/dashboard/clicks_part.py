@@ -11,7 +11,7 @@ from urlshortener.web.dashboard.clicks import Clicks, View
 from urlshortener.web.dashboard.render import html_response, render_part
 
 
-def render_clicks(
+async def render_clicks(
     view: View,
     clicks: Clicks | None,
     explanation: Sequence[str],
@@ -24,7 +24,7 @@ def render_clicks(
 
     `target_changes` is the result of `find_target_changes`. `titles` has the titles of the most clicked links, by code.
     """
-    part = render_part(
+    part = await render_part(
         "clicks.html",
         view=view,
         shown=clicks,

@@ -95,7 +95,7 @@ class GroupPages:
         periods: Mapping[str, str],
     ) -> Response:
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
-        part = render_clicks(
+        part = await render_clicks(
             view, clicks, explanation, reader_zone(request), titles=await self._find_titles(principal, clicks)
         )
         if is_partial(request):

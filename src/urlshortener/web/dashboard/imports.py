@@ -11,7 +11,6 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import Gone, InvalidRequest, KeyReused, NotFound, TooManyRequests, Unavailable
-from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService, NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -20,8 +19,8 @@ from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.import_table import ADVICE, CHOICES, COLUMNS, PART_ROWS, LinkTable
 from urlshortener.web.dashboard.link_form import error_messages
-from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, show_qr_codes
-from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
+from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, needed_links, show_qr_codes
+from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render, render_in_steps
 from urlshortener.web.problems import BodyTooLarge
 from urlshortener.web.public_url import PublicUrl
 
@@ -59,16 +58,21 @@ class _Import:
         return range(len(table.rows) - self.failed)
 
     @property
+    def table_prefix(self) -> str:
+        """The prefix of the idempotency keys of all parts."""
+        return f"page-{self.id}-"
+
+    @property
     def key_prefix(self) -> str:
         """The prefix of the idempotency keys of the next part."""
-        return f"page-{self.id}-{self.done:06}"
+        return f"{self.table_prefix}{self.done:06}"
 
     @property
     def created_prefixes(self) -> Sequence[str]:
         """The key prefixes of all parts so far. Each is queried separately, so that no query is slow."""
         if not self.done:
-            return [f"page-{self.id}-"]
-        return [f"page-{self.id}-{thousands:03}" for thousands in range(self.done // 1_000 + 1)]
+            return [self.table_prefix]
+        return [f"{self.table_prefix}{thousands:03}" for thousands in range(self.done // 1_000 + 1)]
 
 
 class ImportPages:
@@ -112,26 +116,26 @@ class ImportPages:
 
     async def show_links(self, request: Request, principal: Principal) -> Response:
         """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""
-        links: list[Link] = []
-        for prefix in _Import.parse(request.path_params["id"]).created_prefixes:
-            links += await self._links.find_created(principal, prefix)
-            if "qr" in request.query_params and len(links) >= MAX_QR_CODES:
-                break
-        if not links:
+        state = _Import.parse(request.path_params["id"])
+        total = await self._links.count_created(principal, state.table_prefix)
+        if not total:
             raise NotFound(Message("These links were created more than 30 days ago, or have been deleted."))
         origin = self._public_url.of(request.scope)
         if "csv" in request.query_params:
-            return await csv_file(self._links, principal, links, origin)
+            parts = [await self._links.find_created(principal, prefix) for prefix in state.created_prefixes]
+            return await csv_file(self._links, principal, [link for part in parts for link in part], origin)
         if "qr" in request.query_params:
-            return await show_qr_codes(request, links[:MAX_QR_CODES], origin, request.url.path)
-        return await asyncio.to_thread(
-            render,
+            links = await self._links.find_created(principal, state.table_prefix, needed_links(request))
+            return await show_qr_codes(request, links, origin, request.url.path, total=min(total, MAX_QR_CODES))
+        can_copy_all = total <= PART_ROWS
+        return await render_in_steps(
             "imported.html",
-            links=links,
+            links=await self._links.find_created(principal, state.table_prefix, total if can_copy_all else _SHOWN_ROWS),
+            total=total,
+            can_copy_all=can_copy_all,
             origin=origin,
             address=request.url.path,
             shown=_SHOWN_ROWS,
-            max_copied=PART_ROWS,
             max_qr_codes=MAX_QR_CODES,
         )
 
@@ -183,7 +187,7 @@ class ImportPages:
 
         If a row has an error, nothing is created, unless `only_valid` is set.
         """
-        is_repeated = bool(await self._links.find_created(principal, state.key_prefix))
+        is_repeated = bool(await self._links.find_created(principal, state.key_prefix, 1))
         errors = {} if is_repeated else await self._check(request, principal, table)
         if not errors or only_valid:
             errors |= await self._create_rows(request, principal, table, state.key_prefix, errors)

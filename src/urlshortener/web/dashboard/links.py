@@ -49,7 +49,7 @@ from urlshortener.web.dashboard.render import (
     page_start,
     reader_zone,
     redirect,
-    render,
+    render_in_steps,
 )
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, Campaigns
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
@@ -148,16 +148,16 @@ class LinkPages:
         back_url = view.url(after=view.after)
         if codes := request.query_params.getlist("code")[:_LINKS_ON_A_PAGE]:
             links = [await self._links.get(principal, code) for code in codes]
-            return await show_qr_codes(request, links, origin, back_url)
+            return await show_qr_codes(request, links, origin, back_url, total=len(links))
         # Always newest first, because other orders may change between two pages.
         if "zip" in request.query_params:
             page = await self._links.list(principal, MAX_QR_CODES, None, view.selection)
-            return await show_qr_codes(request, page.links, origin, back_url)
+            return await show_qr_codes(request, page.links, origin, back_url, total=len(page.links))
         after = parse_cursor(request.query_params["cursor"]) if request.query_params.get("cursor") else None
         page = await self._links.list(principal, QR_CODES_ON_A_PAGE, after, view.selection)
         total = await self._links.count(principal, view.selection, MAX_QR_CODES)
         cursor = format_cursor(page.next) if page.next else None
-        return qr_codes_page(request, page.links, origin, back_url, total=total, cursor=cursor)
+        return await qr_codes_page(request, page.links, origin, back_url, total=total, cursor=cursor)
 
     async def show_qr_code(self, request: Request, principal: Principal) -> Response:
         """Send the QR code of a link as an SVG or PNG file."""
@@ -193,7 +193,7 @@ class LinkPages:
             read_counts(self._analytics, [link.code for link in page.links], view.days),
         )
         has_form = principal.has(Role.EDITOR) and not is_partial(request)
-        response = render(
+        response = await render_in_steps(
             "links.html",
             form={**dict.fromkeys(NEW_LINK_FIELDS, ""), **form},
             errors=error_messages(error),
@@ -268,12 +268,12 @@ class LinkPages:
             self._clicks.explain(view, link.code),
             self._links.history(principal, link.code, _MAX_CHANGES),
         )
-        part = render_clicks(
+        part = await render_clicks(
             view, clicks, explanation, zone, target_changes=find_target_changes(history.changes, clicks)
         )
         if is_partial(request):
             return refresh(request, part)
-        return render(
+        return await render_in_steps(
             "link.html",
             link=link,
             form={**dict.fromkeys(settings_form(link, zone), ""), **form},

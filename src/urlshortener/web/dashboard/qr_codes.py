@@ -14,7 +14,7 @@ from starlette.responses import Response
 from urlshortener.errors import InvalidParameter
 from urlshortener.links.link import Link
 from urlshortener.messages import Message
-from urlshortener.web.dashboard.render import page_start, render
+from urlshortener.web.dashboard.render import page_start, render_in_steps
 from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 
 MAX_QR_CODES = 1_000
@@ -32,17 +32,26 @@ def read_style(request: Request) -> QrCodeStyle:
         raise InvalidParameter(Message("The form is not complete.")) from None
 
 
-async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, back_url: str) -> Response:
+def needed_links(request: Request) -> int:
+    """Return how many of the first links `show_qr_codes` needs for this request."""
+    if "zip" in request.query_params:
+        return MAX_QR_CODES
+    return min(page_start(request, "start") + QR_CODES_ON_A_PAGE, MAX_QR_CODES)
+
+
+async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, back_url: str, *, total: int) -> Response:
     """Return a page that begins at the query parameter `start`, or a ZIP file of all links if `zip` is set."""
     if "zip" in request.query_params:
         headers = {"Content-Disposition": 'attachment; filename="qr-codes.zip"'}
         return Response(await _zip_file(links, origin), headers=headers, media_type="application/zip")
-    rest = links[page_start(request, "start") :]
-    cursor = "" if len(rest) > QR_CODES_ON_A_PAGE else None
-    return qr_codes_page(request, rest[:QR_CODES_ON_A_PAGE], origin, back_url, total=len(links), cursor=cursor)
+    start = page_start(request, "start")
+    end = start + QR_CODES_ON_A_PAGE
+    return await qr_codes_page(
+        request, links[start:end], origin, back_url, total=total, cursor="" if end < total else None
+    )
 
 
-def qr_codes_page(
+async def qr_codes_page(
     request: Request, links: Sequence[Link], origin: str, back_url: str, *, total: int, cursor: str | None
 ) -> Response:
     """Return a page with these links. `cursor` is passed to the next page; it is None if this is the last one.
@@ -53,9 +62,10 @@ def qr_codes_page(
     end = start + len(links)
     address = f"{request.url.path}?{request.url.remove_query_params(['start', 'cursor', 'all']).query}"
     has_next = cursor is not None and end < MAX_QR_CODES
-    return render(
+    return await render_in_steps(
         "qr_codes.html",
-        images=[(link, inline_qr_code(origin, link.code)) for link in links],
+        links=links,
+        inline_qr_code=inline_qr_code,
         start=start,
         end=end,
         total=total,

@@ -1,8 +1,11 @@
 """Renders the pages, and serves the files that they load. They load nothing from other hosts."""
 
+import asyncio
 import gzip
 import hashlib
 import re
+import time
+from collections.abc import Mapping
 from contextvars import ContextVar
 from datetime import UTC, tzinfo
 from functools import cache
@@ -34,6 +37,8 @@ _HEADERS = {
     "X-Content-Type-Options": "nosniff",
     "X-Robots-Tag": "noindex",
 }
+
+_STEP_SECONDS = 0.001
 
 _TYPES = {
     "htmx.min.js": "text/javascript",
@@ -98,7 +103,12 @@ def load_dashboard(language: str) -> None:
 
 def render(template: str, *, status: int = 200, **values: Any) -> Response:
     """Render a page. After an error, a form is shown again with status 200, because browsers log error statuses."""
-    return html_response(render_part(template, **values), status)
+    return html_response(_TEMPLATES.get_template(template).render(_with_reader(values)), status)
+
+
+async def render_in_steps(template: str, **values: Any) -> Response:
+    """Render a page that takes several milliseconds. Redirects are answered in between."""
+    return html_response(await render_part(template, **values))
 
 
 def html_response(content: str, status: int = 200) -> Response:
@@ -106,10 +116,22 @@ def html_response(content: str, status: int = 200) -> Response:
     return HTMLResponse(content, status, _HEADERS)
 
 
-def render_part(template: str, **values: Any) -> str:
-    """Render a part of a page."""
-    values |= {"principal": PRINCIPAL.get(), "assumed_origin": ASSUMED_ORIGIN.get()}
-    return _TEMPLATES.get_template(template).render(values)
+async def render_part(template: str, **values: Any) -> str:
+    """Render a part of a page, and let other tasks run every millisecond.
+
+    A thread would delay redirects for longer, because it keeps Python's global lock (GIL) for 5 ms at a time.
+    """
+    pieces, pause_at = [], time.monotonic() + _STEP_SECONDS
+    for piece in _TEMPLATES.get_template(template).generate(_with_reader(values)):
+        pieces.append(piece)
+        if time.monotonic() >= pause_at:
+            await asyncio.sleep(0)
+            pause_at = time.monotonic() + _STEP_SECONDS
+    return "".join(pieces)
+
+
+def _with_reader(values: Mapping[str, Any]) -> Mapping[str, Any]:
+    return {**values, "principal": PRINCIPAL.get(), "assumed_origin": ASSUMED_ORIGIN.get()}
 
 
 def redirect(url: str) -> Response:
