@@ -18,7 +18,6 @@ FileType = Literal["svg", "png"]
 MEDIA_TYPES: dict[FileType, str] = {"svg": "image/svg+xml", "png": "image/png"}
 
 _TRANSPARENT = "transparent"
-_STEP = re.compile("0*1+")  # light modules, and the dark ones after them
 _MIN_CONTRAST = 100  # minimum brightness difference on a scale of 0 to 255; yellow and white differ by only 29
 
 
@@ -73,16 +72,21 @@ def inline_qr_code(origin: str, code: str) -> str:
     """Return the QR code of a link as an `svg` element without a size, for use in a page."""
     modules, margin = _modules(origin, code, _DEFAULT_STYLE), _DEFAULT_STYLE.margin
     width = len(modules) + 2 * margin
-    lines = (f"M{margin} {y}.5{''.join(map(_stroke, _STEP.findall(row)))}" for y, row in enumerate(modules, margin))
+    lines = (f"M{margin} {y}.5{_strokes(row)}" for y, row in enumerate(modules, margin))
     return (
         f'<svg viewBox="0 0 {width} {width}"><path fill="#fff" d="M0 0h{width}v{width}H0z"/>'
         f'<path stroke="#000" d="{"".join(lines)}"/></svg>'
     )
 
 
+def _strokes(row: str) -> str:
+    """Draw a line through each run of dark modules. This needs less markup than rectangles."""
+    return "".join(map(_stroke, row.rstrip("0").replace("10", "1 0").split()))
+
+
 @cache
 def _stroke(step: str) -> str:
-    """Skip the light modules, and draw a line through the dark ones. This needs less markup than rectangles."""
+    """Skip some light modules, and draw the dark ones after them."""
     return f"m{step.count('0')} 0h{step.count('1')}"
 
 

@@ -10,9 +10,15 @@ from dataclasses import dataclass
 from functools import cache
 from itertools import chain, islice, zip_longest
 from operator import itemgetter
+from typing import Any
 
 import segno
-from segno import consts, encoder
+import segno.consts
+import segno.encoder
+
+# segno has no type hints for these private modules.
+_consts: Any = segno.consts
+_encoder: Any = segno.encoder
 
 _VERSIONS, _LEVELS = range(1, 41), "LMQH"
 _BYTE_MODE = 0b0100
@@ -47,13 +53,17 @@ def qr_matrix(text: str, error_correction: str) -> Sequence[str]:
 
 
 def _fits(content: bytes, version: int, level: str) -> bool:
-    capacity_bits: int = consts.SYMBOL_CAPACITY[version][consts.ERROR_MAPPING[level]]
-    return 8 * len(_encode(content, version)) <= capacity_bits
+    capacity_bits: int = _consts.SYMBOL_CAPACITY[version][_consts.ERROR_MAPPING[level]]
+    return 8 * (1 + _length_bytes(version) + len(content)) <= capacity_bits
+
+
+def _length_bytes(version: int) -> int:
+    return 1 if version < 10 else 2
 
 
 def _encode(content: bytes, version: int) -> bytes:
     """Return 4 bits for the mode, the length, the content, and 4 bits that end it."""
-    body = len(content).to_bytes(1 if version < 10 and len(content) < 256 else 2) + content
+    body = len(content).to_bytes(_length_bytes(version)) + content
     return ((_BYTE_MODE << 8 * len(body) | int.from_bytes(body)) << 4).to_bytes(len(body) + 1)
 
 
@@ -74,7 +84,7 @@ def _correction(block: bytes, size: int) -> bytes:
 def _generator_multiples(size: int) -> Sequence[int]:
     """Return the generator polynomial multiplied by 0 to 255. Each byte of a result is a coefficient."""
     products = (
-        bytes(consts.GALIOS_EXP[consts.GALIOS_LOG[factor] + exponent] for exponent in consts.GEN_POLY[size])
+        bytes(_consts.GALIOS_EXP[_consts.GALIOS_LOG[factor] + exponent] for exponent in _consts.GEN_POLY[size])
         for factor in range(1, 256)
     )
     return [0, *map(int.from_bytes, products)]
@@ -85,11 +95,11 @@ def _layout(version: int, level: str) -> _Layout:
     # There are eight masks for a QR code. All are readable, and choosing the best one would take much longer.
     sample = segno.make_qr("", version=version, error=level, boost_error=False, mask=0)
     width = len(sample.matrix)
-    groups = consts.ECC[version][consts.ERROR_MAPPING[level]]
+    groups = _consts.ECC[version][_consts.ERROR_MAPPING[level]]
     message_bits = 8 * sum(group.num_blocks * group.num_total for group in groups)
-    patterns = encoder.make_matrix(width, width)
-    encoder.add_finder_patterns(patterns, width, width)
-    encoder.add_alignment_patterns(patterns, width, width)
+    patterns = _encoder.make_matrix(width, width)
+    _encoder.add_finder_patterns(patterns, width, width)
+    _encoder.add_alignment_patterns(patterns, width, width)
     sources, empty = [message_bits] * width**2, [bit for row in sample.matrix for bit in row]
     for position, (x, y) in enumerate((x, y) for x, y in _zigzag(width) if patterns[y][x] == _UNSET):
         sources[y * width + x] = min(position, message_bits)
