@@ -6,13 +6,13 @@ A sign-in link is stored as a session that has not started yet. Opening the link
 import hashlib
 import hmac
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Executable, and_, delete, insert, select, update
+from sqlalchemy import ColumnElement, Executable, and_, bindparam, delete, insert, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.accounts.last_uses import LastUses
@@ -24,10 +24,16 @@ SIGN_IN_LINK_LIFETIME = timedelta(hours=1)
 SESSION_LIFETIME = timedelta(days=30)
 _MAX_USER_AGENT_LENGTH = 512
 
-_WITH_ROLES = (
+
+def _is_valid(now: datetime | ColumnElement[datetime]) -> tuple[ColumnElement[bool], ...]:
+    return sessions.c.started_at.is_not(None), sessions.c.expires_at > now
+
+
+_FIND = (  # built once, because every page needs it
     select(sessions.c.digest, sessions.c.person_id, people.c.email, memberships.c.role)
     .outerjoin(people, people.c.id == sessions.c.person_id)
     .outerjoin(memberships, and_(memberships.c.person_id == people.c.id, memberships.c.space == FIRST_SPACE))
+    .where(sessions.c.digest.in_((bindparam("of_admin"), bindparam("of_person"))), *_is_valid(bindparam("now")))
 )
 
 
@@ -88,8 +94,8 @@ class Sessions:
 
     async def find(self, token: str) -> Principal | None:
         """Return the user of a session with their current role, or None if no valid session has this token."""
-        statement = _WITH_ROLES.where(sessions.c.digest.in_((self._digest(token), digest_of(token))), *self._is_valid())
-        found = await self._database.read(lambda connection: _first(connection, statement))
+        values = {"of_admin": self._digest(token), "of_person": digest_of(token), "now": self._now()}
+        found = await self._database.read(lambda connection: _first(connection, _FIND, values))
         if found is None or (found.person_id and not found.role):
             return None
         self.last_uses.add(found.digest, self._now())
@@ -99,7 +105,7 @@ class Sessions:
         """Return the principal's sessions, the newest first. `token` is that of the current session."""
         current = (self._digest(token), digest_of(token))
         columns = (sessions.c.digest, sessions.c.user_agent, sessions.c.started_at, sessions.c.last_used_at)
-        statement = select(*columns).where(_belongs_to(principal), *self._is_valid())
+        statement = select(*columns).where(_belongs_to(principal), *_is_valid(self._now()))
 
         async def read(connection: AsyncConnection) -> Sequence[Session]:
             rows = await connection.execute(statement.order_by(sessions.c.started_at.desc()))
@@ -119,9 +125,6 @@ class Sessions:
         found = [session for session in await self.list(principal, "") if session.id == session_id]
         if found:
             await self._write(delete(sessions).where(sessions.c.digest == bytes.fromhex(found[0].id)))
-
-    def _is_valid(self) -> tuple[ColumnElement[bool], ...]:
-        return sessions.c.started_at.is_not(None), sessions.c.expires_at > self._now()
 
     def _digest(self, token: str) -> bytes:
         """Hash the token of a session or sign-in link that belongs to the holder of ADMIN_TOKEN."""
@@ -158,7 +161,7 @@ def _belongs_to(principal: Principal) -> ColumnElement[bool]:
     return sessions.c.person_id == select(people.c.id).where(people.c.email == principal.name).scalar_subquery()
 
 
-async def _first(connection: AsyncConnection, statement: Executable) -> Any:
+async def _first(connection: AsyncConnection, statement: Executable, values: Mapping[str, Any] | None = None) -> Any:
     """Return the first row of the result, if there is one."""
-    result = await connection.execute(statement)
+    result = await connection.execute(statement, values)
     return result.first() if result.returns_rows else None

@@ -2,13 +2,14 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
+from functools import cache, partial
 from typing import Any, TypeVar
 
 import msgspec
-from sqlalchemy import Table, and_, delete, select, tuple_, union_all
+from sqlalchemy import Executable, Table, and_, bindparam, delete, select, tuple_, union_all
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.analytics.access_record import date_of, day_number
@@ -61,6 +62,7 @@ class DayArchive:
     def __init__(self, database: Database) -> None:
         self._database = database
         self._readers = asyncio.Semaphore(_READERS)
+        self._find_statement = cache(partial(_find_statement, database))
 
     async def save(self, day: int, records: Mapping[str, DayRecord]) -> None:
         """Store the final records of some links for one day."""
@@ -179,24 +181,17 @@ class DayArchive:
 
     async def _find(
         self,
-        tables: Iterable[Table],
+        tables: tuple[Table, ...],
         codes: Collection[str],
         first: int,
         last: int,
         decode: Callable[[str], Any] = msgspec.json.decode,
     ) -> Mapping[str, Sequence[tuple[int, Any]]]:
-        statement = union_all(
-            *(
-                select(table.c.code, table.c.day, table.c.clicks).where(
-                    self._database.any_of(table.c.code, codes), table.c.day.between(first, last)
-                )
-                for table in tables
-            )
-        )
+        statement, values = self._find_statement(tables), {"codes": list(codes), "first": first, "last": last}
 
         async def work(connection: AsyncConnection) -> Mapping[str, Sequence[tuple[int, Any]]]:
             found: defaultdict[str, list[tuple[int, Any]]] = defaultdict(list)
-            for position, (code, day, clicks) in enumerate((await connection.execute(statement)).all(), 1):
+            for position, (code, day, clicks) in enumerate((await connection.execute(statement, values)).all(), 1):
                 found[code].append((day, decode(clicks)))
                 if position % _ROWS_PER_STEP == 0:
                     await asyncio.sleep(0)
@@ -207,3 +202,15 @@ class DayArchive:
                 return await self._database.read(work)
         except TimeoutError:
             raise StoreUnavailable(Message("Too many requests for analytics at once.")) from None
+
+
+def _find_statement(database: Database, tables: tuple[Table, ...]) -> Executable:
+    return union_all(
+        *(
+            select(table.c.code, table.c.day, table.c.clicks).where(
+                database.any_of(table.c.code, bindparam("codes")),
+                table.c.day.between(bindparam("first"), bindparam("last")),
+            )
+            for table in tables
+        )
+    )

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol, TypeAlias, TypeVar
 
-from sqlalchemy import Column, ColumnElement, FromClause, Table
+from sqlalchemy import BindParameter, Column, ColumnElement, FromClause, Table
 from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection
 
@@ -52,8 +52,8 @@ class Database(Protocol):
         """Return the parameters that insert one or more rows. All rows must have the same columns."""
         ...
 
-    def any_of(self, column: ColumnElement[Any], values: Collection[Any]) -> ColumnElement[bool]:
-        """Return the condition that the column has one of these values."""
+    def any_of(self, column: ColumnElement[Any], values: Collection[Any] | BindParameter[Any]) -> ColumnElement[bool]:
+        """Return the condition that the column has one of these values. A parameter stands for a list of values."""
         ...
 
     def items(self, column: ColumnElement[Any]) -> ColumnElement[str]:

@@ -16,6 +16,7 @@ from functools import lru_cache
 from typing import Any, NoReturn, TypeVar
 
 from sqlalchemy import (
+    BindParameter,
     ColumnElement,
     FromClause,
     Select,
@@ -187,9 +188,10 @@ class PostgresqlDatabase:
     def parameters(self, rows: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
         return {f"all_{name}": [row[name] for row in rows] for name in rows[0]}
 
-    def any_of(self, column: ColumnElement[Any], values: Collection[Any]) -> ColumnElement[bool]:
+    def any_of(self, column: ColumnElement[Any], values: Collection[Any] | BindParameter[Any]) -> ColumnElement[bool]:
         # The statement is the same for any number of values, so it is prepared once.
-        return column == any_(literal(list(values), postgresql.ARRAY(column.type)))
+        array = values if isinstance(values, BindParameter) else list(values)
+        return column == any_(type_coerce(array, postgresql.ARRAY(column.type)))
 
     def link_contains(
         self, text: str, newest: int | None = None, before: datetime | None = None

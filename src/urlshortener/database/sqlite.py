@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 import msgspec
 from sqlalchemy import (
     URL,
+    BindParameter,
     Boolean,
     Column,
     ColumnElement,
@@ -134,7 +135,7 @@ class SqliteDatabase:
     def parameters(self, rows: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
         return rows
 
-    def any_of(self, column: ColumnElement[Any], values: Collection[Any]) -> ColumnElement[bool]:
+    def any_of(self, column: ColumnElement[Any], values: Collection[Any] | BindParameter[Any]) -> ColumnElement[bool]:
         return column.in_(values)
 
     def link_contains(
