@@ -105,15 +105,15 @@ def common_text_statement(database: Database, text: str) -> Select[Any] | None:
     """
     if not _ASCII_WORD.fullmatch(text):
         return None
-    sample = _sample(_SAMPLE_SIZE)
-    return (
-        select(func.count() >= _SAMPLE_SIZE // 10).select_from(sample).where(database.row_contains_word(sample, text))
-    )
+    sample, counting = _sample(_SAMPLE_SIZE)
+    return counting.where(database.row_contains_word(sample, text))
 
 
 @cache
-def _sample(size: int) -> FromClause:
-    return select(links).order_by(links.c.id).limit(size).subquery()  # ids are random
+def _sample(size: int) -> tuple[FromClause, Select[Any]]:
+    searched = links.c.code, links.c.title, links.c.tags, links.c.target
+    sample = select(*searched).order_by(links.c.id).limit(size).subquery()  # ids are random
+    return sample, select(func.count() >= size // 10).select_from(sample)
 
 
 def conditions_of(
