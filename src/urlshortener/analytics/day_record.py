@@ -49,6 +49,10 @@ CLICKS, BOTS, VISITORS = "8c", "8b", "8v"
 LINK = "7"
 _QUARTER_HOUR, _QUARTER_HOUR_OF_BOTS = "9", "9b"
 QUARTER_HOURS_PER_DAY = 96
+# The number in each possible key. A graph reads thousands of keys, and looking them up is faster than parsing them.
+_NUMBERS = range(-QUARTER_HOURS_PER_DAY, 2 * QUARTER_HOURS_PER_DAY)  # no time zone is a day away from UTC
+_QUARTER_HOURS = {f"{_QUARTER_HOUR}{number}": number for number in _NUMBERS}
+_QUARTER_HOURS_OF_BOTS = {f"{_QUARTER_HOUR_OF_BOTS}{number}": number for number in _NUMBERS}
 
 MAX_VALUES = 200
 """How many values are kept for each link, day and dimension. Less frequent values are counted as OTHER. The number is
@@ -75,11 +79,11 @@ def quarter_hour_keys(quarter_hour: int, day: int, *, is_bot: bool) -> list[str]
 def quarter_hours(record: DayRecord, day: int, *, with_bots: bool = True) -> dict[int, int]:
     """The clicks in each quarter-hour of a day. Quarter-hours and days are counted from 1970-01-01 00:00 UTC."""
     first = QUARTER_HOURS_PER_DAY * day
-    return {
-        first + int(key[1:]): clicks - (0 if with_bots else record.get(_QUARTER_HOUR_OF_BOTS + key[1:], 0))
-        for key, clicks in record.items()
-        if key[0] == _QUARTER_HOUR and not key.startswith(_QUARTER_HOUR_OF_BOTS)
-    }
+    counts = {first + _QUARTER_HOURS[key]: clicks for key, clicks in record.items() if key in _QUARTER_HOURS}
+    if not with_bots:
+        for key in record.keys() & _QUARTER_HOURS_OF_BOTS.keys():
+            counts[first + _QUARTER_HOURS_OF_BOTS[key]] -= record[key]
+    return counts
 
 
 def only_quarter_hours(record: DayRecord) -> DayRecord:

@@ -45,6 +45,7 @@ _DAY = timedelta(days=1)
 _DEFAULT_DAYS = 30
 _DEFAULT_PERIOD = {"hour": timedelta(hours=24), "day": timedelta(days=_DEFAULT_DAYS)}
 _MANY_LINKS = 200  # ranking fewer links is fast
+_KEYS_PER_STEP = 10_000  # adding up this many numbers blocks other tasks for a few milliseconds
 _RANKING_LIFETIME = timedelta(minutes=1)
 
 
@@ -190,11 +191,17 @@ class AnalyticsService:
         """
         start = max(self.today - (days - 1) * _DAY, self._retention.first_single_day(self.today))
         first, last = day_number(start), day_number(self.today)
+        found = await self._clicks_by_day(codes, first, last)
+        return {code: [days.get(day, NO_CLICKS) for day in range(first, last + 1)] for code, days in found.items()}
+
+    async def _clicks_by_day(
+        self, codes: Collection[str], first: int, last: int
+    ) -> Mapping[str, Mapping[int, DayClicks]]:
         found = {code: dict(days) for code, days in (await self._repository.clicks_by_day(codes, first, last)).items()}
         if self._may_be_archived(first):  # read the archive last, because days are moved from the repository to it
             for code, archived in (await self._archive.find_clicks(codes, first, last)).items():
                 found.setdefault(code, {}).update(archived)
-        return {code: [days.get(day, NO_CLICKS) for day in range(first, last + 1)] for code, days in found.items()}
+        return found
 
     # ---- periods
 
@@ -251,7 +258,7 @@ class AnalyticsService:
         Return a page of their codes, and the number of codes on all pages. The ranking includes a link if it was among
         the 1,000 most clicked links of its space on a day or in a merged month.
         """
-        clicks = sum_records(record for _, record in await self._records(in_space(TOP_LINKS, space), period))
+        clicks = await _sum_in_steps(await self._records(in_space(TOP_LINKS, space), period))
         links = sorted((-count, key[1:]) for key, count in clicks.items() if key[0] == LINK)
         page = [code for _, code in links[offset : offset + limit]]
         # Filter by space: earlier versions stored the links of every space in the first space's ranking.
@@ -262,9 +269,14 @@ class AnalyticsService:
 
         The counts are current. If many links were followed, a link may enter the list up to a minute late.
         """
-        stats = await self.period_stats_of(await self._top_codes(period, limit), period)
-        clicks = {code: count for code, each in stats.items() if (count := each.access_count - each.bots)}
-        return dict(Counter(clicks).most_common())
+        codes = await self._top_codes(period, limit)
+        if period.start < self.first_single_day:
+            stats = await self.period_stats_of(codes, period)
+            clicks = {code: each.access_count - each.bots for code, each in stats.items()}
+        else:  # this needs only two queries
+            found = await self._clicks_by_day(codes, day_number(period.start), day_number(period.end) - 1)
+            clicks = {code: sum(day.clicks - day.bots for day in found.get(code, {}).values()) for code in codes}
+        return {code: count for code, count in Counter(clicks).most_common() if count}
 
     async def _top_codes(self, period: Period, limit: int) -> Sequence[str]:
         """Return the most clicked codes. A large ranking is cached, because open pages request it every few seconds."""
@@ -279,7 +291,7 @@ class AnalyticsService:
     async def breakdown(self, code: str | LinkGroup, period: Period) -> Breakdown:
         """Return the breakdown of the clicks on an existing link."""
         records = await self._records(code, period)
-        total = sum_records(record for _, record in records)
+        total = await _sum_in_steps(records)
         by_dimension: list[Counter[str]] = [Counter() for _ in DIMENSIONS]
         for key, clicks in total.items():
             if key[0] < LINK and int(key[0]) < len(DIMENSIONS):  # a newer version may have stored more dimensions
@@ -470,6 +482,19 @@ class AnalyticsService:
         if self._may_be_archived(first):  # read the archive last, because days are moved from the repository to it
             days |= dict((await self._archive.find_quarter_hours([code], first, last)).get(code, []))
         return days
+
+
+async def _sum_in_steps(records: Sequence[tuple[int, DayRecord]]) -> Counter[str]:
+    """Add up (day, record) pairs, and let other tasks run in between."""
+    total, keys = Counter[str](), 0
+    step: list[DayRecord] = []
+    for _, record in records:
+        step.append(record)
+        keys += len(record)
+        if keys >= _KEYS_PER_STEP:
+            total, keys, step = sum_records([total, *step]), 0, []
+            await asyncio.sleep(0)
+    return sum_records([total, *step])
 
 
 def _not_found() -> NotFound:
