@@ -2,6 +2,7 @@
 
 import dataclasses
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Any
@@ -133,17 +134,22 @@ class ListView:
 
     def url(self, **changes: Any) -> str:
         """The URL of this view with some changes. It leads to the first page, unless `after` is given."""
-        return dataclasses.replace(self, **{"after": "", **changes}).url_of(HOME)
+        return _url(HOME, self._parameters({"after": "", **changes}))
 
     def url_of(self, path: str, **others: object) -> str:
         """Return `path` with a query string that contains the parameters of this view and those in `others`."""
-        query: dict[str, object] = {
-            field.name: value
-            for field in dataclasses.fields(self)
-            if field.name != "zone" and (value := getattr(self, field.name)) != field.default
-        }
-        query |= others
-        return f"{path}?{urlencode(query, doseq=True)}" if query else path
+        return _url(path, {**self._parameters({}), **others})
+
+    def _parameters(self, changes: Mapping[str, object]) -> Mapping[str, object]:
+        values = {name: getattr(self, name) for name in _DEFAULTS} | dict(changes)
+        return {name: value for name, value in values.items() if value != _DEFAULTS[name]}
+
+
+_DEFAULTS = {field.name: field.default for field in dataclasses.fields(ListView) if field.name != "zone"}
+
+
+def _url(path: str, query: Mapping[str, object]) -> str:
+    return f"{path}?{urlencode(query, doseq=True)}" if query else path
 
 
 def _parse_day(text: str) -> date | None:
