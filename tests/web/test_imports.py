@@ -4,7 +4,9 @@ import base64
 import html
 import re
 import zlib
+from collections.abc import Sequence
 from html.parser import HTMLParser
+from typing import Any
 
 import httpx
 import pytest
@@ -12,6 +14,7 @@ import pytest
 from tests.web.conftest import Links
 from tests.web.test_dashboard import shorten, text_of
 from urlshortener.errors import StoreUnavailable, TooManyRequests
+from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.web.limits import RequestLimits
 
@@ -236,6 +239,30 @@ async def test_a_long_table_is_created_in_parts_and_stops_at_an_error(browser: h
     assert "only the first 1,000 QR codes" in result
     assert await urls_in(browser, address) == LONG_URLS
     assert "https://example.com/2099,Store 2099" in (await browser.get(f"{address}?csv")).text
+
+
+async def test_the_result_of_a_long_table_loads_only_the_links_that_it_shows(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    checked = await check(browser, "url\n" + "".join(f"example.com/{number}\n" for number in range(130)))
+    address = (await send(browser, _Form(checked.text).fields)).headers["Location"]
+    monkeypatch.setattr("urlshortener.web.dashboard.imports.PART_ROWS", 120)
+    find_created, loaded = LinkService.find_created, []
+
+    async def find_and_count(*arguments: Any) -> Sequence[Link]:
+        links = await find_created(*arguments)
+        loaded.append(len(links))
+        return links
+
+    monkeypatch.setattr(LinkService, "find_created", find_and_count)
+    assert "130 links created" in text_of(await browser.get(address))
+    first, last = [await browser.get(f"{address}?qr&start={start}") for start in (0, 120)]
+    assert loaded == [100, 40, 130]
+    assert "130 QR codes" in text_of(first)
+    assert [(page.text.count('role="img"'), "Next page" in page.text) for page in (first, last)] == [
+        (40, True),
+        (10, False),
+    ]
 
 
 async def test_the_errors_of_a_long_table_can_be_left_for_the_end(browser: httpx.AsyncClient) -> None:
