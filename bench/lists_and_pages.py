@@ -5,8 +5,9 @@ import sqlite3
 from collections.abc import Mapping
 from datetime import UTC, datetime
 
-from bench.harness import links, traffic
+from bench.harness import cores, links, traffic
 from bench.harness.day_records import QUARTER_HOURS, RECORD, TOP, as_json
+from bench.harness.page_views import PAGES_PER_SECOND, REDIRECTS_PER_SECOND, compare_redirects
 from bench.harness.response_times import p95_ms, response_ms, signed_in
 from bench.harness.results import Goal
 from bench.harness.run import Run
@@ -19,7 +20,10 @@ from urlshortener.analytics.sqlite.schema import open_file
 TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
     "A quarter of the links have clicks, and there are 256 tags with about 240 links each. The newest links and those "
-    "with the requested tag were followed on 50 past days. The sums of a tag stay in memory after its first view."
+    "with the requested tag were followed on 50 past days. The sums of a tag stay in memory after its first view. "
+    f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
+    "a second. With SQLite, one process on one core does everything. With PostgreSQL, analytics-service serves the "
+    "pages from another core than that of the redirects."
 )
 
 _LINKS = 1_000_000
@@ -60,9 +64,15 @@ def measure(run: Run) -> None:
     run.log(f"creating {count:,} links in SQLite")
     service = _with_sqlite(run, count)
     _measure_all(run, "SQLite", service, service, count)
+    compare_redirects(run, "One process", service, service, list(_pages(count).values()))
     service.close()
     run.log(f"creating {count:,} links in PostgreSQL")
-    _measure_all(run, "PostgreSQL", *_with_postgresql(run, count), count)
+    settings = _with_postgresql(run, count)
+    shortener, analytics = run.start(Service("shortener", settings)), run.start(Service("analytics", settings))
+    _measure_all(run, "PostgreSQL", shortener, analytics, count)
+    analytics.close()
+    analytics = run.start(Service("analytics", settings), cores.LOAD)
+    compare_redirects(run, "Two services", shortener, analytics, list(_pages(count).values()))
 
 
 def _measure_all(run: Run, database: str, api: Service, pages: Service, count: int) -> None:
@@ -71,7 +81,11 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
     with signed_in(pages.urls[0]) as client:
         response_ms(client, "/ui/clicks")  # loads the templates
         run.figure(f"{database}, page: clicks of a tag, first view", "ms", [response_ms(client, f"/ui/tags/{_TAG}")])
-    paths = {
+    _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)
+
+
+def _pages(count: int) -> Mapping[str, str]:
+    return {
         **{name: f"/ui?{query}" for name, query in _FILTERS.items()},
         "most clicks": "/ui?sort=clicks",
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
@@ -79,7 +93,6 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
         "clicks of all links": "/ui/clicks",
         **{name: f"/ui/{name}" for name in ("people", "keys", "import", "live", "health", "qr-codes")},
     }
-    _measure(run, f"{database}, page", pages, paths, _FAST_MS)
 
 
 def _measure(run: Run, what: str, service: Service, paths: Mapping[str, str], limit_ms: int) -> None:
@@ -102,11 +115,11 @@ def _with_sqlite(run: Run, count: int) -> Service:
     return run.start(service, what="urlshortener run")
 
 
-def _with_postgresql(run: Run, count: int) -> tuple[Service, Service]:
+def _with_postgresql(run: Run, count: int) -> Mapping[str, str]:
     fresh = run.settings()
     links.fill_postgresql(run.postgresql(), fresh.database, count)
     run.postgresql().run_sql(*_tags_and_clicks(), "VACUUM ANALYZE", database=fresh.database, limit_seconds=600)
-    return run.start(Service("shortener", fresh.settings)), run.start(Service("analytics", fresh.settings))
+    return fresh.settings
 
 
 def _tags_and_clicks() -> list[str]:
