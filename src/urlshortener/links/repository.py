@@ -135,11 +135,17 @@ class LinkRepository(Protocol):
         """
         ...
 
-    async def find_created(self, first_key: str, last_key: str, *, space: str = "") -> Sequence[Link]:
+    async def find_created(
+        self, first_key: str, last_key: str, limit: int | None = None, *, space: str = ""
+    ) -> Sequence[Link]:
         """Return the links that were created with an idempotency key from `first_key` to `last_key`, sorted by key.
 
         Deleted links, and those whose key has been deleted, are left out.
         """
+        ...
+
+    async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
+        """Count the links that `find_created` would return without a limit."""
         ...
 
     async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:
@@ -175,6 +181,10 @@ class LinkRepository(Protocol):
         links than `limit`, because unsafe links are left out. Raises StoreUnavailable if there are too many slow
         requests.
         """
+        ...
+
+    async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
+        """Return the codes of the links that match the filter, in any order, but at most `limit`."""
         ...
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:

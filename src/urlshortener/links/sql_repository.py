@@ -51,6 +51,7 @@ Result = TypeVar("Result")
 
 KEY_LIFETIME = timedelta(days=30)
 _NEWEST_MATCHES = 2_000  # how many of the newest links are searched before all links are searched
+_NEWEST_COMMON_MATCHES = 200  # an earlier step for a common text, because SQLite sorts all these matches
 _MAX_SORTED = 20_000  # if more links match a filter, it is faster to read the links in the order of an index
 MAX_RANDOM_CODES = 8  # how many random codes to try for a link, before an error is returned
 
@@ -380,13 +381,22 @@ class SqlLinkRepository:
     async def delete_created_tag(self, name: str, *, space: str = "") -> None:
         await self._database.write(lambda connection: delete_tag(connection, space, name))
 
-    async def find_created(self, first_key: str, last_key: str, *, space: str = "") -> Sequence[Link]:
+    async def find_created(
+        self, first_key: str, last_key: str, limit: int | None = None, *, space: str = ""
+    ) -> Sequence[Link]:
         keys = idempotency_keys.c
-        is_between = and_(keys.owner == space, keys.key >= first_key, keys.key <= last_key)
         joined = links.join(idempotency_keys, keys.link_id == links.c.id)
-        statement = select(*_COLUMNS).select_from(joined).where(is_between, IS_NOT_DELETED).order_by(keys.key)
-        rows = await self._database.read(lambda connection: _all(connection, statement))
+        created = select(*_COLUMNS).select_from(joined).where(_has_key(first_key, last_key, space), IS_NOT_DELETED)
+        rows = await self._database.read(partial(_all, statement=created.order_by(keys.key).limit(limit)))
         return _safe(map(_link, rows))
+
+    async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
+        # Subtracting the deleted links is much faster than looking up the link of each key.
+        created = select(func.count()).where(_has_key(first_key, last_key, space))
+        deleted = created.where(idempotency_keys.c.link_id.in_(select(links.c.id).where(~IS_NOT_DELETED)))
+        statement = select(created.scalar_subquery() - deleted.scalar_subquery())
+        ((count,),) = await self._database.read_slowly(partial(_all, statement=statement))
+        return int(count)
 
     async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:
         selection = LinkFilter(tag=tag, space=space)
@@ -408,13 +418,16 @@ class SqlLinkRepository:
     ) -> LinkPage:
         has_filter = dataclasses.replace(selection, space=None) != ALL
         read = self._database.read_slowly if has_filter or sort != CREATED else self._database.read
-        # If many links match a search, the newest links contain enough of them to fill a page.
-        steps = (_NEWEST_MATCHES, None) if selection.is_search and sort == CREATED else (None,)
+        is_common = await self._is_common(selection.text)
+        steps: Sequence[int | None] = (None,)
+        if selection.is_search and sort == CREATED:
+            # If many links match a search, the newest links contain enough of them to fill a page.
+            steps = (_NEWEST_COMMON_MATCHES, _NEWEST_MATCHES, None) if is_common else (_NEWEST_MATCHES, None)
         has_few = has_filter and sort != CREATED and not selection.is_search and await self._has_few_matches(selection)
         rows: list[AnyRow] = []
         for newest in steps:
-            is_common = newest is None and await self._is_common(selection.text)
-            conditions = conditions_of(self._database, selection, self._now(), newest, after, is_common_text=is_common)
+            reads_all = is_common and newest is None
+            conditions = conditions_of(self._database, selection, self._now(), newest, after, is_common_text=reads_all)
             query = conditions, sort, after, limit + 1  # one more, to detect another page
             rows = []
             for statement in [sorting_statement(*query)] if has_few else page_statements(*query):
@@ -427,6 +440,10 @@ class SqlLinkRepository:
             return LinkPage(_safe(links), None)
         unique = links[-1].id if sort in (CREATED, CHANGED) else links[-1].code
         return LinkPage(_safe(links), PageCursor(rows[limit - 1][-1], unique))
+
+    async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
+        statement = select(links.c.code).where(*conditions_of(self._database, selection, self._now())).limit(limit)
+        return [row[0] for row in await self._database.read_slowly(partial(_all, statement=statement))]
 
     async def _has_few_matches(self, selection: LinkFilter) -> bool:
         return await self.count(selection, _MAX_SORTED) < _MAX_SORTED
@@ -485,6 +502,11 @@ def _by_code(codes: Iterable[str], found: Sequence[Link]) -> dict[str, Link]:
     ranked = sorted(found, key=lambda link: (link.code != fold_case(link.code), link.created_at, link.id), reverse=True)
     in_any_case = {fold_case(link.code): link for link in ranked}
     return {code: link for code in codes if (link := exact.get(code) or in_any_case.get(fold_case(code)))}
+
+
+def _has_key(first: str, last: str, space: str) -> ColumnElement[bool]:
+    keys = idempotency_keys.c
+    return and_(keys.owner == space, keys.key >= first, keys.key <= last)
 
 
 def _is_live_in(space: str) -> ColumnElement[bool]:
