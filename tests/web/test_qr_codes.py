@@ -6,11 +6,13 @@ from collections.abc import Iterable
 import httpx
 import png  # type: ignore[import-untyped]
 import pytest
+import segno
 import zxingcpp
 
 from tests.web.conftest import Clock, FakeSpool, Links, client_for, make_shortener
 from tests.web.test_links_api import created, problem
 from urlshortener.server.readiness import Readiness
+from urlshortener.web.qr_code import inline_qr_code
 
 PNG = "/api/v1/urls/cat/qr.png"
 SVG = "/api/v1/urls/cat/qr.svg"
@@ -137,3 +139,14 @@ async def test_qr_codes_require_the_api_key(shortener: httpx.AsyncClient) -> Non
     del shortener.headers["X-Api-Key"]
     for path in (PNG, SVG):
         assert problem(await shortener.get(path))[:2] == (401, "UNAUTHORIZED")
+
+
+def test_the_image_in_a_page_has_a_line_through_each_dark_module() -> None:
+    drawn: set[tuple[int, int]] = set()
+    for left, top, strokes in re.findall(r"M(\d+) (\d+)\.5([mh\d ]*)", inline_qr_code("https://s.example", "cat")):
+        x = int(left)
+        for light, dark in re.findall(r"m(\d+) 0h(\d+)", strokes):
+            x += int(light) + int(dark)
+            drawn |= {(column, int(top)) for column in range(x - int(dark), x)}
+    rows = segno.make_qr("https://s.example/cat?qr", error="M", mask=0).matrix
+    assert drawn == {(x, y) for y, row in enumerate(rows, 4) for x, is_dark in enumerate(row, 4) if is_dark}

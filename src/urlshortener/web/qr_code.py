@@ -8,15 +8,16 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Annotated, Literal
 
+import segno
 from fastapi import Query
 from starlette.responses import Response
 
 from urlshortener.errors import InvalidParameter
-from urlshortener.web.qr_matrix import qr_matrix
 
 FileType = Literal["svg", "png"]
 MEDIA_TYPES: dict[FileType, str] = {"svg": "image/svg+xml", "png": "image/png"}
 
+_AS_DIGITS = bytes.maketrans(b"\0\1", b"01")
 _TRANSPARENT = "transparent"
 _MIN_CONTRAST = 100  # minimum brightness difference on a scale of 0 to 255; yellow and white differ by only 29
 
@@ -91,7 +92,10 @@ def _stroke(step: str) -> str:
 
 
 def _modules(origin: str, code: str, style: QrCodeStyle) -> Sequence[str]:
-    return qr_matrix(f"{origin}/{code}?qr", style.error_correction)
+    """Return the rows of a QR code, with `1` for a dark module and `0` for a light one."""
+    # There are eight masks for a QR code. All are readable, and choosing the best one would take five times as long.
+    symbol = segno.make_qr(f"{origin}/{code}?qr", error=style.error_correction, mask=0)
+    return [row.translate(_AS_DIGITS).decode() for row in symbol.matrix]
 
 
 def _colors(style: QrCodeStyle) -> tuple[bytes, bytes | None]:
