@@ -64,6 +64,13 @@ def test_long_headers_are_truncated() -> None:
     assert (len(event.user_agent or ""), len(event.referer or "")) == (512, 1024)
 
 
+def test_events_share_the_memory_of_equal_texts() -> None:
+    body = _body(epoch="epoch-1", seq=0, user_agent="Firefox", referer="https://news.example/")
+    (first,), (second,) = decode(body), decode(body)
+    assert first.user_agent is second.user_agent
+    assert first.referer is second.referer
+
+
 def test_an_event_without_epoch_and_sequence_is_identified_by_its_event_id() -> None:
     assert decode(_body())[0].id == "019"
 
@@ -116,6 +123,9 @@ def test_an_invalid_request_id_or_traceparent_is_ignored(anything: object) -> No
         _body(event_id=""),
         _body(event_id="a" * 65),
         _body(event_id="\u0000"),
+        _body(event_id="\u007f"),
+        _body(event_id="é"),
+        _body(event_id="a\n", epoch="e", seq=1),
         _body(event_id=None),
         _body(accessed_at="yesterday"),
         _body(accessed_at="2026-11-23T10:00:00"),
@@ -129,6 +139,8 @@ def test_an_invalid_request_id_or_traceparent_is_ignored(anything: object) -> No
         _body(epoch="e", seq=2**48),
         _body(epoch="e", seq=1.5),
         _body(epoch="e e", seq=1),
+        _body(epoch="e\n", seq=1),
+        _body(epoch="", seq=1),
         _body(epoch="e" * 65, seq=1),
         b"[" + _body() + b"," + _body(code="") + b"]",
         b'{"event_id":"x","code":"cat","accessed_at":"2026-11-23T10:00:00Z","referer":"\\ud800"}',

@@ -4,6 +4,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import Annotated, Any, TypeAlias
 
 import msgspec
@@ -66,9 +67,11 @@ _FIRST_YEAR, _LAST_YEAR = 1970, 2099  # every analytics back end can store these
 # Excludes commas, because the values of repeated headers are joined with commas.
 REQUEST_ID = re.compile(r"[\x21-\x2b\x2d-\x7e]{1,64}")
 
-_Printable = Annotated[str, msgspec.Meta(pattern=r"\A[\x20-\x7e]{1,64}\Z")]
+_EPOCH = re.compile(r"[A-Za-z0-9_-]{1,64}")
+
+# A pattern takes as long as decoding a whole event. So the characters of ids and epochs are checked in `_event_id`.
+_Name = Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
 _Code = Annotated[str, msgspec.Meta(pattern=KEY_PATTERN)]
-_Epoch = Annotated[str, msgspec.Meta(pattern=r"\A[A-Za-z0-9_-]{1,64}\Z")]
 _Sequence = Annotated[int, msgspec.Meta(ge=0, lt=2**48)]  # the range that every analytics back end supports
 _Time = Annotated[datetime, msgspec.Meta(tz=True)]
 
@@ -76,14 +79,14 @@ _Time = Annotated[datetime, msgspec.Meta(tz=True)]
 class _EventJson(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """The JSON format of an event. The constraints apply only to decoding."""
 
-    event_id: _Printable | None = None
+    event_id: _Name | None = None
     code: _Code
     accessed_at: _Time
     user_agent: str | None = None
     ip_address: str | None = None
     referer: str | None = None
     visitor: str | None = None
-    epoch: _Epoch | None = None
+    epoch: _Name | None = None
     seq: _Sequence | None = None
     # Other programs may use these names for anything, so invalid values are ignored.
     request_id: Any = msgspec.UNSET  # omitted if there is none
@@ -200,6 +203,12 @@ def _reason(error: Exception) -> str:
     return str(error)[:200] if isinstance(error, msgspec.DecodeError) else "not readable as JSON"
 
 
+@lru_cache(1024)
+def _shared(text: str) -> str:
+    """Return the same object for equal texts, so that a large batch of events needs less memory."""
+    return text
+
+
 def _access_event(event: _EventJson) -> AccessEvent:
     user_agent, referer = event.user_agent, event.referer
     at = event.accessed_at.astimezone(UTC)
@@ -209,9 +218,9 @@ def _access_event(event: _EventJson) -> AccessEvent:
         _event_id(event),
         event.code,
         at,
-        user_agent and user_agent[:MAX_USER_AGENT_LENGTH],
+        user_agent and _shared(user_agent[:MAX_USER_AGENT_LENGTH]),
         event.ip_address,
-        referer and referer[:MAX_REFERER_LENGTH],
+        referer and _shared(referer[:MAX_REFERER_LENGTH]),
         event.visitor,
         None if event.seq is None else _request_id(event.request_id),  # only our events have `seq`
         VIA_QR_CODE if event.via == VIA_QR_CODE else None,
@@ -223,13 +232,22 @@ def _request_id(value: object) -> str | None:
 
 
 def _event_id(event: _EventJson) -> EventId | str:
+    if event.event_id is not None and not (event.event_id.isascii() and event.event_id.isprintable()):
+        raise InvalidEvent("event_id must consist of printable ASCII characters")
     if event.epoch is not None and event.seq is not None:
-        return EventId(event.epoch, event.seq)
+        return EventId(_valid_epoch(event.epoch), event.seq)
     if event.epoch is not None or event.seq is not None:
         raise InvalidEvent("epoch and seq must be sent together")
     if event.event_id is None:
         raise InvalidEvent("either epoch and seq or event_id is required")
     return event.event_id
+
+
+@lru_cache(256)
+def _valid_epoch(epoch: str) -> str:
+    if not _EPOCH.fullmatch(epoch):
+        raise InvalidEvent("epoch must consist of letters, digits, _ and -")
+    return epoch
 
 
 class _TraceJson(msgspec.Struct):
