@@ -91,12 +91,12 @@ def without_quarter_hours(record: DayRecord) -> DayRecord:
 
 
 def add_values(record: dict[str, int], values: Mapping[str, int], *, size: int = 0) -> None:
-    """Add clicks by value to a record. Rare values may be counted as OTHER.
+    """Add numbers to a record. Rare values of a dimension may be counted as OTHER.
 
     `size` is the size of the stored record in bytes.
     """
     before: dict[str, int] = {}
-    new = {key for key in values if key not in record and key[1:] != OTHER}
+    new = {key for key in values if key < LINK and key not in record and key[1:] != OTHER}
     for key in new:
         distinct = record.get(key[0], 0)
         before.setdefault(key[0], distinct)

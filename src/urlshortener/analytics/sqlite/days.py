@@ -2,13 +2,14 @@
 
 import math
 import sqlite3
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from functools import lru_cache
+from itertools import chain
 
 import msgspec
 
-from urlshortener.analytics.access_record import Access
+from urlshortener.analytics.access_record import QUARTER_HOUR_US, Access
 from urlshortener.analytics.day_record import (
     ALL_LINKS,
     BOTS,
@@ -76,25 +77,37 @@ def _count_day(
     accesses: Sequence[Access],
     new_visitors: Mapping[DayAndCode, int],
 ) -> None:
-    by_code: defaultdict[str, list[Access]] = defaultdict(list)
-    for access in accesses:
-        by_code[access.code].append(access)
-    codes = sorted(by_code)  # rows are written faster in the order of the table
-    visitors = {code: new_visitors.get((day, code), 0) for code in codes}
+    keys = _keys_by_code(day, accesses, new_visitors)
+    codes = sorted(keys)  # rows are written faster in the order of the table
     clicks: dict[str, int] = {}
     for first in range(0, len(codes), _RECORDS_IN_A_STEP):
         rows = []
         for code, text in _read_records(connection, day, codes[first : first + _RECORDS_IN_A_STEP]).items():
-            record = _add(text, by_code[code], visitors[code], size=len(text))
+            record = _increment(text, keys[code])
             clicks[code] = record[CLICKS]
             rows.append((day, code, to_json(record)))
         insert_rows(connection, _STORE, rows)
     all_name, top_name = in_space(ALL_LINKS, space), in_space(TOP_LINKS, space)
     stored = _read_records(connection, day, [all_name, top_name])
-    sums = {all_name: _add(stored[all_name], accesses, sum(visitors.values()))}
+    sums = {all_name: _decode_record(stored[all_name])}
+    add_values(sums[all_name], Counter(chain.from_iterable(keys.values())))
     if update_top_links(top_links := _decode_record(stored[top_name]), clicks):
         sums[top_name] = top_links
     insert_rows(connection, _STORE, [(day, name, to_json(record)) for name, record in sums.items()])
+
+
+def _keys_by_code(
+    day: int, accesses: Sequence[Access], new_visitors: Mapping[DayAndCode, int]
+) -> Mapping[str, Sequence[str]]:
+    """The keys to increment in the record of each link. A key is repeated for each click or visitor."""
+    by_code: defaultdict[str, list[str]] = defaultdict(list)
+    for access in accesses:
+        keys = by_code[access.code]
+        keys += access.values
+        keys += _total_keys(access.at_us // QUARTER_HOUR_US, day, access.is_bot)
+    for code, keys in by_code.items():
+        keys.extend([VISITORS] * new_visitors.get((day, code), 0))
+    return by_code
 
 
 @lru_cache(256)
@@ -109,22 +122,17 @@ def _read_records(connection: sqlite3.Connection, day: int, codes: Sequence[str]
     return dict.fromkeys(codes, _EMPTY) | _split_records(found)
 
 
-def _add(stored: msgspec.Raw, accesses: Sequence[Access], new_visitors: int, *, size: int = 0) -> dict[str, int]:
-    """Return the sum of a stored record and new accesses. See `add_values` for `size`."""
+def _increment(stored: msgspec.Raw, keys: Sequence[str]) -> dict[str, int]:
+    """Return a stored record with 1 added for each occurrence of a key."""
     record = _decode_record(stored)
-    new_values: dict[str, int] = {}
-    for access in accesses:
-        for key in access.values:
-            if key in record:
-                record[key] += 1
-            else:
-                new_values[key] = new_values.get(key, 0) + 1
-        for key in _total_keys(access.quarter_hour, access.day, access.is_bot):
-            record[key] = record.get(key, 0) + 1
-    if new_values:
-        add_values(record, new_values, size=size)
-    if new_visitors:
-        record[VISITORS] = record.get(VISITORS, 0) + new_visitors
+    new: dict[str, int] = {}
+    for key in keys:
+        if key in record:
+            record[key] += 1
+        else:
+            new[key] = new.get(key, 0) + 1
+    if new:
+        add_values(record, new, size=len(stored))
     return record
 
 
