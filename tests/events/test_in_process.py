@@ -94,3 +94,15 @@ async def test_the_number_of_unacknowledged_events_is_limited(spool: Spool, monk
         assert not done
         out[1].acknowledge()
         assert len((await asyncio.wait_for(waiting, 5)).events) == 256
+
+
+async def test_waiting_events_are_delivered_at_once_and_later_ones_after_a_pause(
+    spool: Spool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("urlshortener.events.in_process._COLLECT_SECONDS", 3600)
+    await sent(spool, *["cat"] * 600)
+    async with InProcessSource(spool).deliveries() as deliveries:
+        assert [len((await next_delivery(deliveries)).events) for _ in range(3)] == [256, 256, 88]
+        await sent(spool, "dog")
+        with pytest.raises(TimeoutError):
+            await next_delivery(deliveries, 0.1)

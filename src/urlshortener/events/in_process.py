@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
 
 from urlshortener.clock import utc_now
 from urlshortener.events.event import AccessEvent, InvalidEvent, Progress, decode, split
@@ -12,8 +13,9 @@ from urlshortener.events.spool.spool import Spool, SpoolBatch
 from urlshortener.events.tracing import trace_spool_batch
 from urlshortener.telemetry import DEAD_LETTERS, LOG
 
-_MAX_UNACKNOWLEDGED_EVENTS = 8_192  # limits memory use while the disk is slow; other events wait in the spool
+_MAX_UNACKNOWLEDGED_EVENTS = 24_576  # limits memory use while the disk is slow; other events wait in the spool
 _MAX_BATCH_EVENTS = 256
+_COLLECT_SECONDS = 0.02  # the pause after the newest event, because many small deliveries would need more CPU time
 _RETRY_SECONDS = 30.0
 _HOST = os.uname().nodename
 
@@ -22,7 +24,7 @@ class SpoolDelivery:
     """A batch of events from the spool."""
 
     def __init__(self, batch: SpoolBatch, events: Sequence[AccessEvent], session: "_Session") -> None:
-        self.batch = batch
+        self.batch = replace(batch, body=b"")  # saves memory; the spool identifies a batch by its numbers
         self.events = events
         self.progress = Progress(batch.epoch, _HOST, batch.highest_seq, batch.last_of_epoch)
         self.trace = trace_spool_batch(batch.body)
@@ -81,6 +83,8 @@ class _Session:
             self._unacknowledged.add(delivery)
             self._unacknowledged_events += batch.count
             yield delivery
+            if batch.first_seq + batch.count > batch.highest_seq:  # no more events were waiting
+                await asyncio.sleep(_COLLECT_SECONDS)
 
     async def _wait_until_below_limit(self) -> None:
         while self._unacknowledged_events >= _MAX_UNACKNOWLEDGED_EVENTS:
