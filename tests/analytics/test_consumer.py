@@ -276,10 +276,36 @@ async def test_the_next_batch_waits_for_the_interval_of_the_store_unless_it_is_f
         assert repository.batch_sizes == [1, 2048], "counted events do not fill the next batch"
 
 
-@pytest.mark.parametrize(("batch_seconds", "pause_seconds"), [(0.01, 0.09), (0.05, 0.05), (0.3, 0.3), (5.0, 1.0)])
-def test_the_pause_after_a_slow_batch_is_longer_but_limited(batch_seconds: float, pause_seconds: float) -> None:
-    limits = BatchLimits(events=2048, concurrent_batches=1, interval_seconds=0.1)
-    assert limits.pause_seconds(batch_seconds) == pytest.approx(pause_seconds)
+@pytest.mark.parametrize(
+    ("events_in_each_step", "batch_sizes"),
+    [
+        pytest.param([250, 250], [250, 250], id="5,000 a second"),
+        pytest.param([500, 500, 500, 10, 1], [1510, 1], id="10,000 a second, then few"),
+        pytest.param([500] * 21, [10_000, 500], id="10,000 a second, for more than a second"),
+    ],
+)
+async def test_a_batch_is_collected_for_longer_while_events_arrive_fast(
+    source: FakeSource,
+    repository: FakeRepository,
+    clock: MonotonicClock,
+    monkeypatch: pytest.MonkeyPatch,
+    events_in_each_step: list[int],
+    batch_sizes: list[int],
+) -> None:
+    steps = iter(events_in_each_step)
+
+    async def receive_one_step(_buffer: object, _count: int, max_seconds: float) -> None:
+        if max_seconds > 0 and (count := next(steps, 0)):
+            source.send(*accesses(*range(count)))
+            await let_tasks_run()
+
+    monkeypatch.setattr(analytics_consumer._DeliveryBuffer, "wait_for_events", receive_one_step)
+    repository.batch_limits = BatchLimits(events=20_000, concurrent_batches=1, interval_seconds=0.05)
+    repository.grace_seconds = 0
+    source.send(*accesses(0))
+    async with running(source, repository, clock):
+        await until(lambda: sum(repository.batch_sizes) == 1 + sum(events_in_each_step))
+        assert repository.batch_sizes == [1, *batch_sizes]
 
 
 async def test_a_batch_has_at_most_2048_events(

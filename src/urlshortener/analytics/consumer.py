@@ -3,11 +3,10 @@
 import asyncio
 import contextlib
 import time
-from collections import Counter
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from itertools import chain
+from itertools import chain, groupby
 
 from urlshortener.analytics.access_record import AccessReader
 from urlshortener.analytics.repository import AnalyticsRepository, RecordResult
@@ -32,6 +31,11 @@ _CHECK_SECONDS = 0.25
 _FIRST_RETRY_SECONDS = 0.1
 _MAX_PING_SECONDS = 1.0  # the longest delay between pings while the store is unavailable
 _MAX_RETRY_SECONDS = 30.0  # the longest delay between attempts while the store answers but accepts no batch
+
+# Above this rate, events are collected for up to a second, because a larger batch needs less CPU time for each event.
+_BUSY_EVENTS_PER_SECOND = 7_000
+_STEP_SECONDS = 0.05
+_MAX_STEPS = 20
 
 
 @dataclass(slots=True)
@@ -131,7 +135,9 @@ class AccessConsumer:
                 started = self._clock()
                 await free_slots.acquire()
                 if limits.interval_seconds:
-                    await buffer.wait_for_events(limits.events, limits.pause_seconds(self._clock() - started))
+                    rest_seconds = limits.interval_seconds - (self._clock() - started)
+                    await buffer.wait_for_events(limits.events, rest_seconds - _STEP_SECONDS)
+                    await buffer.wait_while_busy(limits.events)
 
     async def _process(self, deliveries: Sequence[Delivery]) -> None:
         batch = await self._record(deliveries)
@@ -158,8 +164,8 @@ class AccessConsumer:
         REQUESTS_UNREMEMBERED.inc(batch.result.unstored_requests)
         now = self._now()
         # Events that were written to the spool together have the same time, so their age is recorded in one step.
-        for at, count in Counter(event.at for event in _events(batch.deliveries)).items():
-            observe_many(EVENT_AGE_SECONDS, (now - at).total_seconds(), count)
+        for at, same in groupby([event.at for event in _events(batch.deliveries)]):
+            observe_many(EVENT_AGE_SECONDS, (now - at).total_seconds(), len(list(same)))
 
     # ---- acknowledging
 
@@ -225,6 +231,14 @@ class _DeliveryBuffer:
                 while self._event_count < count:
                     self._has_deliveries.clear()
                     await self._has_deliveries.wait()
+
+    async def wait_while_busy(self, count: int) -> None:
+        """Wait for one step, and for further steps while events arrive fast, until this many have been collected."""
+        for _ in range(_MAX_STEPS):
+            before = self._event_count
+            await self.wait_for_events(count, _STEP_SECONDS)
+            if self._event_count - before < _BUSY_EVENTS_PER_SECOND * _STEP_SECONDS:
+                return
 
     async def next_batch(self, max_events: int) -> list[Delivery]:
         """Wait for deliveries, and return the oldest ones as a batch of about `max_events` events or fewer."""

@@ -13,8 +13,6 @@ from urlshortener.events.event import Progress
 # analytics/gaps.py explains how the store learns of it.
 MISSING_AFTER = timedelta(seconds=60)
 
-_MAX_PAUSE_SECONDS = 1.0
-
 
 @dataclass(frozen=True, slots=True)
 class BatchLimits:
@@ -23,10 +21,6 @@ class BatchLimits:
     events: int  # in one batch
     concurrent_batches: int
     interval_seconds: float = 0.0  # the minimum time between the starts of two batches, unless the second one is full
-
-    def pause_seconds(self, last_batch_seconds: float) -> float:
-        """How long to collect events after a batch. A longer pause after a slow batch makes the next one larger."""
-        return max(self.interval_seconds - last_batch_seconds, min(last_batch_seconds, _MAX_PAUSE_SECONDS))
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from urlshortener.events.spool.spool import Spool, SpoolBatch
 from urlshortener.events.tracing import trace_spool_batch
 from urlshortener.telemetry import DEAD_LETTERS, LOG
 
-_MAX_UNACKNOWLEDGED_EVENTS = 24_576  # limits memory use while the disk is slow; other events wait in the spool
+_MAX_UNACKNOWLEDGED_EVENTS = 16_384  # limits memory use while the disk is slow; other events wait in the spool
 _MAX_BATCH_EVENTS = 256
 _COLLECT_SECONDS = 0.02  # the pause after the newest event, because many small deliveries would need more CPU time
 _RETRY_SECONDS = 30.0

@@ -96,7 +96,7 @@ class SqliteAnalytics:
     """
 
     # A batch rewrites the rows of all its links, however many clicks each has. So a few large batches are fastest.
-    batch_limits = BatchLimits(events=8_192, concurrent_batches=1, interval_seconds=0.1)
+    batch_limits = BatchLimits(events=16_384, concurrent_batches=1, interval_seconds=0.1)
     grace_seconds = 0.0  # a commit is on disk before record() returns
     generation = 0
 
