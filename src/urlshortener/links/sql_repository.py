@@ -29,12 +29,13 @@ from urlshortener.links.bulk_change import BulkChange, TagCount
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
-from urlshortener.links.selection import ALL, CHANGED, CREATED, LinkFilter, LinkPage, PageCursor
+from urlshortener.links.selection import ACTIVE, ALL, CHANGED, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.sql_changes import lock_links, tag_counts_statement, write_links
 from urlshortener.links.sql_history import read_history, record_changes
 from urlshortener.links.sql_selection import (
     IS_NOT_DELETED,
     IS_RESTORABLE,
+    active_count_statement,
     common_text_statement,
     conditions_of,
     count_statement,
@@ -449,6 +450,10 @@ class SqlLinkRepository:
         return await self.count(selection, _MAX_SORTED) < _MAX_SORTED
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
+        if selection.state == ACTIVE and not selection.is_search and limit is None:
+            statement = active_count_statement(self._database, selection, self._now())
+            ((count,),) = await self._database.read_slowly(partial(_all, statement=statement))
+            return int(count)
         is_common = await self._is_common(selection.text)
         needs_index = (selection.text and not is_common) or selection.tag or selection.domain
         for newest in (_NEWEST_MATCHES, None) if needs_index and limit else (None,):

@@ -1,5 +1,6 @@
 """Builds the SQL statements that list and count links."""
 
+import dataclasses
 import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -96,6 +97,16 @@ def sorting_statement(
 def count_statement(conditions: Sequence[ColumnElement[bool]], limit: int | None) -> Select[Any]:
     matches = select(literal(1)).select_from(links).where(*conditions).limit(limit)
     return select(func.count()).select_from(matches.subquery())
+
+
+def active_count_statement(database: Database, selection: LinkFilter, now: datetime) -> Select[Any]:
+    """Count the active links by subtracting the others, which have indexes. This is faster than reading each link."""
+
+    def count(state: str | None) -> ColumnElement[int]:
+        conditions = conditions_of(database, dataclasses.replace(selection, state=state), now)
+        return count_statement(conditions, None).scalar_subquery()
+
+    return select(count(None) - count(DISABLED) - count(EXPIRED) - count(SCHEDULED))
 
 
 def common_text_statement(database: Database, text: str) -> Select[Any] | None:
