@@ -29,7 +29,7 @@ INTERPRETATION = (
 _LINKS = 1_000_000
 _TAG = "campaign-00"
 _FAST_MS, _SLOW_MS = 50, 1_000
-_REQUESTS = {_FAST_MS: 40, _SLOW_MS: 4}
+_REQUESTS = {_FAST_MS: 40, _SLOW_MS: 20}
 _FILTERS = {
     "newest first": "",
     "search with one match": f"q={traffic.code_of(7)}",
