@@ -54,6 +54,7 @@ class Cluster:
         self.analytics = [Service("analytics", node, self.settings) for node in NODES]
         self.proxies = [Nginx(address) for address in PROXIES]
         self.published: dict[str, set[int]] = {}  # epoch → numbers of the published events, from audit_queue.py
+        self.restarted: list[str] = []  # the servers that did not recover by themselves
         self._is_synchronous = True
         self._to_restart: Sequence[Service] = []
         self._supervised: list[Member] = []
@@ -118,8 +119,10 @@ class Cluster:
         with contextlib.suppress(AssertionError):
             wait_for(self._rabbitmq_is_complete, "RabbitMQ with three nodes", RECOVERY_SECONDS, every_seconds=1)
             return
-        for member in self.rabbitmq:
-            if member.running_nodes <= 1:
+        seen = {member: member.running_nodes for member in self.rabbitmq}
+        for member in sorted(seen, key=seen.__getitem__)[:-1]:  # one node keeps running in any case
+            if seen[member] <= 1:
+                self.restarted.append(str(member))
                 self._log(f"warning: restarting {member}, which has not rejoined. Its log:\n{member.log_tail(10)}")
                 member.kill()
         wait_for(self._rabbitmq_is_complete, "RabbitMQ with three nodes", RECOVERY_SECONDS, every_seconds=1)

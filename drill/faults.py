@@ -179,7 +179,7 @@ def _all_down(what: str, members: Callable[[Cluster], Sequence[Member]]) -> Faul
 def _all_postgresql_down(cluster: Cluster, rng: random.Random) -> str:
     """Kill all instances, and restart the primary before the standbys.
 
-    In another order, Patroni may promote a standby that lacks the last commits (docs/high-availability.md).
+    Otherwise, Patroni may promote a standby that lacks the last commits (docs/high-availability.md).
     """
     primary = cluster.primary()
     with kept_down([member for member in cluster.postgresql if member is not primary]):

@@ -58,6 +58,7 @@ class Result:
     fast_share: float | None = None  # of the redirects of cached links
     injections: list[dict[str, Any]] = field(default_factory=list)
     count_drops: list[dict[str, Any]] = field(default_factory=list)
+    restarted: list[str] = field(default_factory=list)  # the servers that did not recover by themselves
 
     @property
     def has_invalid_times(self) -> bool:
@@ -179,6 +180,7 @@ def run_scenario(  # noqa: PLR0917
         violations=violations,
         fast_share=fast_share,
         count_drops=[asdict(drop) for drop in count_drops(requests)],
+        restarted=list(cluster.restarted),
     )
     first_ns = plan.started_ns + int(1e9)
     for injection, following in zip(injections, [*injections[1:], None], strict=True):
@@ -202,6 +204,7 @@ def _plan(name: str, seed: int, faults: Sequence[Fault], folder: Path, rates: Ma
 def _prepare(cluster: Cluster, plan: LoadPlan, *, is_audited: bool) -> int:
     """Insert the links, and create the audit queue. Return how many codes already have counts."""
     cluster.wait_until_healthy()
+    cluster.restarted.clear()
     stored_data.insert_links(cluster, plan)
     stored_data.fill_caches(cluster, plan)
     if is_audited:

@@ -292,7 +292,7 @@ class Rabbitmq(Member):
 
     @property
     def running_nodes(self) -> int:
-        """How many nodes run in its cluster, including itself. 0 if it is not running or does not answer."""
+        """The number of running nodes that this node sees, including itself. 0 if it is down or does not answer."""
         count = "case rabbit:is_running() of true -> length(rabbit_mnesia:cluster_nodes(running)); false -> 0 end"
         with contextlib.suppress(AssertionError, subprocess.SubprocessError):
             return int(self.evaluate(count))

@@ -238,7 +238,8 @@ async def test_a_long_table_is_created_in_parts_and_stops_at_an_error(browser: h
     assert "2,100 links created" in result
     assert "only the first 1,000 QR codes" in result
     assert await urls_in(browser, address) == LONG_URLS
-    assert "https://example.com/2099,Store 2099" in (await browser.get(f"{address}?csv")).text
+    for known_as in (address, address.rsplit("-", 2)[0] + "-1000-0"):  # the second is from before the last part
+        assert "https://example.com/2099,Store 2099" in (await browser.get(f"{known_as}?csv")).text
 
 
 async def test_the_result_of_a_long_table_loads_only_the_links_that_it_shows(

@@ -34,8 +34,8 @@ _MAX_RETRY_SECONDS = 30.0  # the longest delay between attempts while the store 
 
 # Above this rate, events are collected for up to a second, because a larger batch needs less CPU time for each event.
 _BUSY_EVENTS_PER_SECOND = 7_000
-_STEP_SECONDS = 0.05
-_MAX_STEPS = 20
+_BUSY_CHECK_SECONDS = 0.05
+_MAX_BUSY_CHECKS = 20
 
 
 @dataclass(slots=True)
@@ -135,8 +135,8 @@ class AccessConsumer:
                 started = self._clock()
                 await free_slots.acquire()
                 if limits.interval_seconds:
-                    rest_seconds = limits.interval_seconds - (self._clock() - started)
-                    await buffer.wait_for_events(limits.events, rest_seconds - _STEP_SECONDS)
+                    remaining_seconds = limits.interval_seconds - (self._clock() - started)
+                    await buffer.wait_for_events(limits.events, remaining_seconds - _BUSY_CHECK_SECONDS)
                     await buffer.wait_while_busy(limits.events)
 
     async def _process(self, deliveries: Sequence[Delivery]) -> None:
@@ -233,11 +233,11 @@ class _DeliveryBuffer:
                     await self._has_deliveries.wait()
 
     async def wait_while_busy(self, count: int) -> None:
-        """Wait for one step, and for further steps while events arrive fast, until this many have been collected."""
-        for _ in range(_MAX_STEPS):
+        """Wait briefly, and keep collecting while events arrive fast. Stop at `count` events or after one second."""
+        for _ in range(_MAX_BUSY_CHECKS):
             before = self._event_count
-            await self.wait_for_events(count, _STEP_SECONDS)
-            if self._event_count - before < _BUSY_EVENTS_PER_SECOND * _STEP_SECONDS:
+            await self.wait_for_events(count, _BUSY_CHECK_SECONDS)
+            if self._event_count - before < _BUSY_EVENTS_PER_SECOND * _BUSY_CHECK_SECONDS:
                 return
 
     async def next_batch(self, max_events: int) -> list[Delivery]:

@@ -49,7 +49,7 @@ CLICKS, BOTS, VISITORS = "8c", "8b", "8v"
 LINK = "7"
 _QUARTER_HOUR, _QUARTER_HOUR_OF_BOTS = "9", "9b"
 QUARTER_HOURS_PER_DAY = 96
-# The number in each possible key. A graph reads thousands of keys, and looking them up is faster than parsing them.
+# These map each key to its quarter-hour. A graph reads thousands of keys, and a lookup is faster than parsing.
 _NUMBERS = range(-QUARTER_HOURS_PER_DAY, 2 * QUARTER_HOURS_PER_DAY)  # no time zone is a day away from UTC
 _QUARTER_HOURS = {f"{_QUARTER_HOUR}{number}": number for number in _NUMBERS}
 _QUARTER_HOURS_OF_BOTS = {f"{_QUARTER_HOUR_OF_BOTS}{number}": number for number in _NUMBERS}

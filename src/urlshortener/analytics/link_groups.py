@@ -64,7 +64,7 @@ class LinkGroups:
     async def days(self, group: LinkGroup, days: range, today: int, detail: Detail) -> Mapping[int, DayRecord]:
         """Return the sums by day. Days that have been merged into months are not supported.
 
-        In a sum, the key `7cat` is the number of clicks by people on the link `cat`.
+        With Detail.VALUES or higher, the key `7cat` is the number of clicks by people on the link `cat`.
         """
         sums = self._sums_of(group)
         days = days[: max(0, today + 2 - days.start)]  # the clock of a shortener may be ahead

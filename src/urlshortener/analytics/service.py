@@ -273,7 +273,7 @@ class AnalyticsService:
         if period.start < self.first_single_day:
             stats = await self.period_stats_of(codes, period)
             clicks = {code: each.access_count - each.bots for code, each in stats.items()}
-        else:  # this needs only two queries
+        else:  # without merged months, two queries are enough
             found = await self._clicks_by_day(codes, day_number(period.start), day_number(period.end) - 1)
             clicks = {code: sum(day.clicks - day.bots for day in found.get(code, {}).values()) for code in codes}
         return {code: count for code, count in Counter(clicks).most_common() if count}
@@ -486,15 +486,16 @@ class AnalyticsService:
 
 async def _sum_in_steps(records: Sequence[tuple[int, DayRecord]]) -> Counter[str]:
     """Add up (day, record) pairs, and let other tasks run in between."""
-    total, keys = Counter[str](), 0
-    step: list[DayRecord] = []
+    total: dict[str, int] = {}
+    keys = 0
     for _, record in records:
-        step.append(record)
+        for key, number in record.items():
+            total[key] = total.get(key, 0) + number
         keys += len(record)
         if keys >= _KEYS_PER_STEP:
-            total, keys, step = sum_records([total, *step]), 0, []
+            keys = 0
             await asyncio.sleep(0)
-    return sum_records([total, *step])
+    return sum_records([total])
 
 
 def _not_found() -> NotFound:

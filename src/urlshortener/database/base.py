@@ -53,7 +53,7 @@ class Database(Protocol):
         ...
 
     def any_of(self, column: ColumnElement[Any], values: Collection[Any] | BindParameter[Any]) -> ColumnElement[bool]:
-        """Return the condition that the column has one of these values. A parameter stands for a list of values."""
+        """Return the condition that the column has one of these values, which may be a bind parameter for a list."""
         ...
 
     def items(self, column: ColumnElement[Any]) -> ColumnElement[str]:

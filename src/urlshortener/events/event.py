@@ -69,8 +69,8 @@ REQUEST_ID = re.compile(r"[\x21-\x2b\x2d-\x7e]{1,64}")
 
 _EPOCH = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
-# A pattern takes as long as decoding a whole event. So the characters of ids and epochs are checked in `_event_id`.
-_Name = Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
+# Matching a pattern costs as much as decoding the whole event, so `_event_id` checks the characters instead.
+_Identifier = Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
 _Code = Annotated[str, msgspec.Meta(pattern=KEY_PATTERN)]
 _Sequence = Annotated[int, msgspec.Meta(ge=0, lt=2**48)]  # the range that every analytics back end supports
 _Time = Annotated[datetime, msgspec.Meta(tz=True)]
@@ -79,14 +79,14 @@ _Time = Annotated[datetime, msgspec.Meta(tz=True)]
 class _EventJson(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """The JSON format of an event. The constraints apply only to decoding."""
 
-    event_id: _Name | None = None
+    event_id: _Identifier | None = None
     code: _Code
     accessed_at: _Time
     user_agent: str | None = None
     ip_address: str | None = None
     referer: str | None = None
     visitor: str | None = None
-    epoch: _Name | None = None
+    epoch: _Identifier | None = None
     seq: _Sequence | None = None
     # Other programs may use these names for anything, so invalid values are ignored.
     request_id: Any = msgspec.UNSET  # omitted if there is none
@@ -204,7 +204,7 @@ def _reason(error: Exception) -> str:
 
 
 @lru_cache(1024)
-def _shared(text: str) -> str:
+def _intern(text: str) -> str:
     """Return the same object for equal texts, so that a large batch of events needs less memory."""
     return text
 
@@ -218,9 +218,9 @@ def _access_event(event: _EventJson) -> AccessEvent:
         _event_id(event),
         event.code,
         at,
-        user_agent and _shared(user_agent[:MAX_USER_AGENT_LENGTH]),
+        user_agent and _intern(user_agent[:MAX_USER_AGENT_LENGTH]),
         event.ip_address,
-        referer and _shared(referer[:MAX_REFERER_LENGTH]),
+        referer and _intern(referer[:MAX_REFERER_LENGTH]),
         event.visitor,
         None if event.seq is None else _request_id(event.request_id),  # only our events have `seq`
         VIA_QR_CODE if event.via == VIA_QR_CODE else None,

@@ -15,7 +15,7 @@ from urlshortener.telemetry import DEAD_LETTERS, LOG
 
 _MAX_UNACKNOWLEDGED_EVENTS = 16_384  # limits memory use while the disk is slow; other events wait in the spool
 _MAX_BATCH_EVENTS = 256
-_COLLECT_SECONDS = 0.02  # the pause after the newest event, because many small deliveries would need more CPU time
+_COLLECT_SECONDS = 0.02  # the pause after catching up, so that deliveries are fewer and larger
 _RETRY_SECONDS = 30.0
 _HOST = os.uname().nodename
 
@@ -24,7 +24,7 @@ class SpoolDelivery:
     """A batch of events from the spool."""
 
     def __init__(self, batch: SpoolBatch, events: Sequence[AccessEvent], session: "_Session") -> None:
-        self.batch = replace(batch, body=b"")  # saves memory; the spool identifies a batch by its numbers
+        self.batch = replace(batch, body=b"")  # saves memory; `Spool.done` does not need the body
         self.events = events
         self.progress = Progress(batch.epoch, _HOST, batch.highest_seq, batch.last_of_epoch)
         self.trace = trace_spool_batch(batch.body)
@@ -83,7 +83,7 @@ class _Session:
             self._unacknowledged.add(delivery)
             self._unacknowledged_events += batch.count
             yield delivery
-            if batch.first_seq + batch.count > batch.highest_seq:  # no more events were waiting
+            if batch.first_seq + batch.count > batch.highest_seq:  # the newest event of its epoch
                 await asyncio.sleep(_COLLECT_SECONDS)
 
     async def _wait_until_below_limit(self) -> None:

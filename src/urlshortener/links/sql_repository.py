@@ -52,7 +52,7 @@ Result = TypeVar("Result")
 
 KEY_LIFETIME = timedelta(days=30)
 _NEWEST_MATCHES = 2_000  # how many of the newest links are searched before all links are searched
-_NEWEST_COMMON_MATCHES = 200  # an earlier step for a common text, because SQLite sorts all these matches
+_NEWEST_COMMON_MATCHES = 200  # tried first for a common text, because SQLite sorts all matches that it finds
 _MAX_SORTED = 20_000  # if more links match a filter, it is faster to read the links in the order of an index
 MAX_RANDOM_CODES = 8  # how many random codes to try for a link, before an error is returned
 
@@ -423,12 +423,16 @@ class SqlLinkRepository:
         steps: Sequence[int | None] = (None,)
         if selection.is_search and sort == CREATED:
             # If many links match a search, the newest links contain enough of them to fill a page.
-            steps = (_NEWEST_COMMON_MATCHES, _NEWEST_MATCHES, None) if is_common else (_NEWEST_MATCHES, None)
+            steps = (_NEWEST_MATCHES, None)
+            if is_common and after is None and limit < _NEWEST_COMMON_MATCHES:
+                steps = (_NEWEST_COMMON_MATCHES, *steps)
         has_few = has_filter and sort != CREATED and not selection.is_search and await self._has_few_matches(selection)
         rows: list[AnyRow] = []
         for newest in steps:
-            reads_all = is_common and newest is None
-            conditions = conditions_of(self._database, selection, self._now(), newest, after, is_common_text=reads_all)
+            skips_index = is_common and newest is None
+            conditions = conditions_of(
+                self._database, selection, self._now(), newest, after, is_common_text=skips_index
+            )
             query = conditions, sort, after, limit + 1  # one more, to detect another page
             rows = []
             for statement in [sorting_statement(*query)] if has_few else page_statements(*query):

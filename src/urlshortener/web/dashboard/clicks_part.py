@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.web.dashboard.clicks import Clicks, View
-from urlshortener.web.dashboard.render import html_response, render_part
+from urlshortener.web.dashboard.render import html_response, render_text
 
 
 async def render_clicks(
@@ -24,7 +24,7 @@ async def render_clicks(
 
     `target_changes` is the result of `find_target_changes`. `titles` has the titles of the most clicked links, by code.
     """
-    part = await render_part(
+    part = await render_text(
         "clicks.html",
         view=view,
         shown=clicks,

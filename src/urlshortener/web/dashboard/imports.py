@@ -11,6 +11,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import Gone, InvalidRequest, KeyReused, NotFound, TooManyRequests, Unavailable
+from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService, NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -19,7 +20,7 @@ from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.import_table import ADVICE, CHOICES, COLUMNS, PART_ROWS, LinkTable
 from urlshortener.web.dashboard.link_form import error_messages
-from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, needed_links, show_qr_codes
+from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render, render_in_steps
 from urlshortener.web.problems import BodyTooLarge
 from urlshortener.web.public_url import PublicUrl
@@ -66,13 +67,6 @@ class _Import:
     def key_prefix(self) -> str:
         """The prefix of the idempotency keys of the next part."""
         return f"{self.table_prefix}{self.done:06}"
-
-    @property
-    def created_prefixes(self) -> Sequence[str]:
-        """The key prefixes of all parts so far. Each is queried separately, so that no query is slow."""
-        if not self.done:
-            return [self.table_prefix]
-        return [f"{self.table_prefix}{thousands:03}" for thousands in range(self.done // 1_000 + 1)]
 
 
 class ImportPages:
@@ -122,10 +116,9 @@ class ImportPages:
             raise NotFound(Message("These links were created more than 30 days ago, or have been deleted."))
         origin = self._public_url.of(request.scope)
         if "csv" in request.query_params:
-            parts = [await self._links.find_created(principal, prefix) for prefix in state.created_prefixes]
-            return await csv_file(self._links, principal, [link for part in parts for link in part], origin)
+            return await csv_file(self._links, principal, await self._all_created(principal, state, total), origin)
         if "qr" in request.query_params:
-            links = await self._links.find_created(principal, state.table_prefix, needed_links(request))
+            links = await self._links.find_created(principal, state.table_prefix, links_to_load(request))
             return await show_qr_codes(request, links, origin, request.url.path, total=min(total, MAX_QR_CODES))
         can_copy_all = total <= PART_ROWS
         return await render_in_steps(
@@ -138,6 +131,15 @@ class ImportPages:
             shown=_SHOWN_ROWS,
             max_qr_codes=MAX_QR_CODES,
         )
+
+    async def _all_created(self, principal: Principal, state: _Import, total: int) -> Sequence[Link]:
+        """Load the links of a table with one query for each thousand rows, so that no query is slow."""
+        links: list[Link] = []
+        for thousands in range(1_000):  # row numbers in keys have six digits
+            links += await self._links.find_created(principal, f"{state.table_prefix}{thousands:03}")
+            if len(links) >= total:
+                break
+        return links
 
     async def _submit_checked(
         self, request: Request, principal: Principal, fields: Sequence[tuple[str, bytes]], texts: Mapping[str, bytes]

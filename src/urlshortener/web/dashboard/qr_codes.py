@@ -32,15 +32,18 @@ def read_style(request: Request) -> QrCodeStyle:
         raise InvalidParameter(Message("The form is not complete.")) from None
 
 
-def needed_links(request: Request) -> int:
-    """Return how many of the first links `show_qr_codes` needs for this request."""
+def links_to_load(request: Request) -> int:
+    """Return how many links to load for `show_qr_codes`, counted from the first."""
     if "zip" in request.query_params:
         return MAX_QR_CODES
     return min(page_start(request, "start") + QR_CODES_ON_A_PAGE, MAX_QR_CODES)
 
 
 async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, back_url: str, *, total: int) -> Response:
-    """Return a page that begins at the query parameter `start`, or a ZIP file of all links if `zip` is set."""
+    """Return a page that begins at the query parameter `start`, or a ZIP file of all links if `zip` is set.
+
+    `links` may end with the requested page; `total` is the number on all pages.
+    """
     if "zip" in request.query_params:
         headers = {"Content-Disposition": 'attachment; filename="qr-codes.zip"'}
         return Response(await _zip_file(links, origin), headers=headers, media_type="application/zip")

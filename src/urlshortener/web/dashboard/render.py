@@ -103,12 +103,12 @@ def load_dashboard(language: str) -> None:
 
 def render(template: str, *, status: int = 200, **values: Any) -> Response:
     """Render a page. After an error, a form is shown again with status 200, because browsers log error statuses."""
-    return html_response(_TEMPLATES.get_template(template).render(_with_reader(values)), status)
+    return html_response(_TEMPLATES.get_template(template).render(_with_request_context(values)), status)
 
 
 async def render_in_steps(template: str, **values: Any) -> Response:
     """Render a page that takes several milliseconds. Redirects are answered in between."""
-    return html_response(await render_part(template, **values))
+    return html_response(await render_text(template, **values))
 
 
 def html_response(content: str, status: int = 200) -> Response:
@@ -116,13 +116,13 @@ def html_response(content: str, status: int = 200) -> Response:
     return HTMLResponse(content, status, _HEADERS)
 
 
-async def render_part(template: str, **values: Any) -> str:
-    """Render a part of a page, and let other tasks run every millisecond.
+async def render_text(template: str, **values: Any) -> str:
+    """Render a template, and yield to the event loop about every millisecond.
 
     A thread would delay redirects for longer, because it keeps Python's global lock (GIL) for 5 ms at a time.
     """
     pieces, pause_at = [], time.monotonic() + _STEP_SECONDS
-    for piece in _TEMPLATES.get_template(template).generate(_with_reader(values)):
+    for piece in _TEMPLATES.get_template(template).generate(_with_request_context(values)):
         pieces.append(piece)
         if time.monotonic() >= pause_at:
             await asyncio.sleep(0)
@@ -130,7 +130,7 @@ async def render_part(template: str, **values: Any) -> str:
     return "".join(pieces)
 
 
-def _with_reader(values: Mapping[str, Any]) -> Mapping[str, Any]:
+def _with_request_context(values: Mapping[str, Any]) -> Mapping[str, Any]:
     return {**values, "principal": PRINCIPAL.get(), "assumed_origin": ASSUMED_ORIGIN.get()}
 
 
