@@ -50,6 +50,7 @@ _ORDERS_AND_TOTALS = {
     "total": "total=true",
     "total of a tag": f"tag={_TAG}&total=true",
     "total of a search that matches every link": "q=newsletter&total=true",
+    "total of a search that matches 1 link in 16": "q=page/a&total=true",
 }
 _KEEP_DAYS_IN_STATS = """
 INSERT INTO stats.day_values SELECT day, code, json_patch(days.clicks, coalesce(quarter_hours.clicks, '{}'))

@@ -180,6 +180,16 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
     assert "Seq Scan" not in await database.plan()
 
 
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+@pytest.mark.parametrize("filters", [{}, {"state": "active"}, {"created_after": NOW}], ids=str)
+async def test_sqlite_counts_a_common_word_in_the_index_of_texts(
+    database: RecordingDatabase, filters: dict[str, Any]
+) -> None:
+    selection = LinkFilter("EXAMPLE", space=FIRST_SPACE, **filters)
+    assert await SqlLinkRepository(database).count(selection) == ROWS - ROWS // 10
+    assert "links_search_text" in await database.plan(-1)
+
+
 async def test_a_search_is_not_repeated_for_each_link_right_after_an_import(
     request: pytest.FixtureRequest, tmp_path: Path
 ) -> None:

@@ -89,7 +89,7 @@ class Database(Protocol):
         ...
 
     def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
-        """Like `link_contains`, for an ASCII word, and without an index. `rows` has the columns of a link."""
+        """Like `link_contains`, for an ASCII word, but checks each row. `rows` has the columns of a link."""
         ...
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:

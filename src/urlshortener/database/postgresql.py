@@ -60,7 +60,7 @@ from urlshortener.database.postgresql_connect import (
     sqlstate,
 )
 from urlshortener.database.postgresql_listen import CHANNEL, NotificationListener
-from urlshortener.database.schema import HAS_TAGS, SEARCHED_LENGTH, UtcTime, links, searched_fields, searched_text
+from urlshortener.database.schema import HAS_TAGS, SEARCHED_LENGTH, UtcTime, links, searched_text
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
@@ -196,14 +196,17 @@ class PostgresqlDatabase:
     def link_contains(
         self, text: str, newest: int | None = None, before: datetime | None = None
     ) -> ColumnElement[bool]:
-        contains = _contains(searched_text(), text)
+        contains = _contains(func.lower(collate(searched_text(links), "default")), text)
         return contains if newest is None else _in_newest_links(contains, newest, before)
 
     def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
-        is_short = func.octet_length(rows.c.target) <= SEARCHED_LENGTH
-        is_in_target = and_(is_short, rows.c.target.contains(word, autoescape=True))  # faster than converting the case
-        fields = (func.lower(collate(field, "C")) for field in searched_fields(rows))
-        return _without_index(or_(is_in_target, *(field.contains(word.lower(), autoescape=True) for field in fields)))
+        # This may be evaluated for every link, so it avoids the slow operations: joining texts, `substr` and LIKE.
+        target, tags = rows.c.target, type_coerce(rows.c.tags, Text)
+        is_short = func.octet_length(target) <= SEARCHED_LENGTH
+        start = case((is_short, target), else_=func.substr(target, 1, SEARCHED_LENGTH))
+        fields = start, rows.c.title, func.nullif(tags, "[]"), rows.c.code
+        in_any_case = (func.strpos(func.lower(collate(field, "C")), word.lower()) > 0 for field in fields)
+        return _without_index(or_(and_(func.strpos(target, word) > 0, is_short), *in_any_case))
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
         items = func.jsonb_build_array(literal(tag, Text))

@@ -29,7 +29,6 @@ from sqlalchemy import (
     Uuid,
     and_,
     case,
-    collate,
     false,
     func,
     literal_column,
@@ -178,28 +177,20 @@ SEARCHED_LENGTH = 256
 """How many characters of a target are searched. The search indexes depend on this number."""
 
 
-def searched_fields(source: FromClause) -> list[ColumnElement[str]]:
-    """Return the parts of `searched_text`, for a search without an index."""
-    target = func.substr(source.c.target, 1, SEARCHED_LENGTH)
-    return [type_coerce(field, Text) for field in (target, source.c.title, source.c.tags, source.c.code)]
-
-
 @cache
-def searched_text() -> ColumnElement[str]:
+def searched_text(rows: FromClause) -> ColumnElement[str]:
     """Return an SQL expression for the searchable text of a link: its code, title, tags and target.
 
-    The expression is for PostgreSQL. SQLite has a full-text index with the same text.
+    `rows` has the columns of a link. The search indexes contain the same expression (migrations 0010 and 0022).
     """
-    text = (
-        links.c.code.concat(_SPACE)
-        .concat(func.coalesce(links.c.title, _SPACE))
+    return Grouping(
+        rows.c.code.concat(_SPACE)
+        .concat(func.coalesce(rows.c.title, _SPACE))
         .concat(_SPACE)
-        .concat(type_coerce(links.c.tags, Text))
+        .concat(type_coerce(rows.c.tags, Text))
         .concat(_SPACE)
-        .concat(func.substr(links.c.target, literal_column("1"), literal_column(str(SEARCHED_LENGTH))))
+        .concat(func.substr(rows.c.target, literal_column("1"), literal_column(str(SEARCHED_LENGTH))))
     )
-    # Without the parentheses, the collation would only apply to the last part, and the index would not be used.
-    return func.lower(collate(Grouping(text), "default"))
 
 
 # The codes of purged links, for analytics-service, which deletes their clicks. Their rows in `links` remain, but all

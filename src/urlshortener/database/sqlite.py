@@ -32,7 +32,6 @@ from sqlalchemy import (
     event,
     func,
     literal_column,
-    or_,
     select,
     table,
     text,
@@ -46,7 +45,7 @@ from sqlalchemy.pool import ConnectionPoolEntry
 from urlshortener.database import migrations
 from urlshortener.database.base import ChangeListener, RowRefused, columns_of
 from urlshortener.database.migrations import MigrationOutcome
-from urlshortener.database.schema import SEARCHED_LENGTH, TextList, UtcTime, links, searched_fields
+from urlshortener.database.schema import TextList, UtcTime, links, searched_text
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import ConfigError, OutcomeUnknown, StoreUnavailable
@@ -145,8 +144,8 @@ class SqliteDatabase:
         return _is_among(_search.c.rowid, _search.c.links_search.match(phrase), newest, before)
 
     def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
-        is_in_target = func.instr(rows.c.target, word).between(1, SEARCHED_LENGTH + 1 - len(word))  # faster than LIKE
-        return or_(is_in_target, *(field.contains(word, autoescape=True) for field in searched_fields(rows)))
+        allows_index = rows.c.code != literal_column("''")  # see migration 0022
+        return and_(allows_index, searched_text(rows).contains(word, autoescape=True))
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
         return _is_among(_tags.c.link, _tags.c.tag == tag, newest, before)

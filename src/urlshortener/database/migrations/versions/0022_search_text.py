@@ -1,0 +1,21 @@
+"""Add an index with the searched text of each link to SQLite, which reads it to count the matches of a common word.
+
+Reading this index is faster than reading the links. Its condition `code != ''` is always true: it keeps SQLite from
+using the index for other queries.
+"""
+
+from alembic import op
+
+revision = "0022"
+down_revision = "0021"
+
+_SQLITE = """
+CREATE INDEX links_search_text ON links (
+  created_at, owner, code || ' ' || coalesce(title, ' ') || ' ' || tags || ' ' || substr(target, 1, 256)
+) WHERE deleted_at IS NULL AND code != ''
+"""
+
+
+def upgrade() -> None:
+    if op.get_bind().dialect.name == "sqlite":
+        op.get_bind().exec_driver_sql(_SQLITE)
