@@ -1,10 +1,11 @@
 """Measure how many redirects per second `urlshortener run` serves and counts, with SQLite on one core.
 
-A round ends only when all its redirects have been counted.
+A round ends only when all its redirects have been counted. This takes up to a second after the load, so rounds
+are three times as long as in other benchmarks.
 """
 
 from bench.harness import cores, links, traffic
-from bench.harness.counts import check_counts, seconds_until_counted
+from bench.harness.counts import check_counts, measure_ages, seconds_until_counted
 from bench.harness.nginx import RedirectingNginx
 from bench.harness.results import IDLE_MIB, Goal
 from bench.harness.run import Run
@@ -25,7 +26,7 @@ def measure(run: Run) -> None:
     nginx = run.start(RedirectingNginx(traffic.targets(traffic.CODES)))
     rates, nginx_rates, loads, before = [], [], [], 0
     for _ in run.rounds():
-        loads.append(run.load(service.urls[0], run.requests()))
+        loads.append(run.load(service.urls[0], run.requests(), seconds=3 * run.effort.seconds))
         seconds = seconds_until_counted(service, expected=loads[-1].completed + before, within_seconds=120)
         rates.append(loads[-1].completed / (loads[-1].seconds + seconds))
         before = service.redirected
@@ -34,6 +35,7 @@ def measure(run: Run) -> None:
     run.figure("nginx in the same run", "1/s", nginx_rates)
     run.figure("memory, idle, with 10,000 links", "MiB", [memory], goal=IDLE_MIB, scales=False)
     check_counts(run, service, loads)
+    measure_ages(run, service, service, on=(cores.LOAD,))
 
 
 def started(run: Run) -> Service:

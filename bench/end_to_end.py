@@ -4,8 +4,8 @@ Both services, all backends and the load generator share the cores. The load has
 rate at which no redirect failed, requests did not pile up, and all events were counted within 5 s after the load.
 """
 
-from bench.harness import cores, histogram_metric, open_loop, shortener, traffic
-from bench.harness.counts import seconds_until_counted, total
+from bench.harness import cores, open_loop, shortener, traffic
+from bench.harness.counts import measure_ages, seconds_until_counted, total
 from bench.harness.results import Goal
 from bench.harness.run import Run
 from bench.harness.services import Service
@@ -17,7 +17,6 @@ BOTTLENECK = (
 )
 
 _BOTH = (cores.SERVICE, cores.LOAD)
-_SLOW_RATE = 5_000
 _RATES = (4_000, 6_000, 8_000, 10_000, 12_500, 15_000, 17_500, 20_000, 25_000, 30_000)
 _MAX_COUNTING_SECONDS = 5.0
 _LOAD_SECONDS = 60
@@ -28,7 +27,7 @@ def measure(run: Run) -> None:
     service = shortener.started(run, fresh, traffic.CODES, on=_BOTH)
     analytics = run.start(Service("analytics", fresh.settings), *_BOTH, what="analytics-service")
     run.ran("the open-loop tool, 64 connections", *_BOTH)
-    _ages(run, service, analytics)
+    measure_ages(run, service, analytics, on=_BOTH)
     rates = [rate for rate in run.selected(_RATES) if rate < 1.2 * _max_rate(run, service, analytics)] or _RATES[:1]
     seconds = max(1, _LOAD_SECONDS * run.effort.share)
     for rate in reversed(rates):  # highest first
@@ -52,17 +51,6 @@ def _max_rate(run: Run, service: Service, analytics: Service) -> float:
     load = run.load(service.urls[0], run.requests(), seconds=2 * run.effort.seconds)
     late = seconds_until_counted(analytics, expected=service.redirected, within_seconds=180)
     return (service.redirected - before) / (load.seconds + late)
-
-
-def _ages(run: Run, service: Service, analytics: Service) -> None:
-    """Measure the age of events when they are counted, at 5,000 redirects a second."""
-    before = analytics.metrics()
-    _visit(run, service, _SLOW_RATE, 5 * run.effort.seconds)
-    seconds_until_counted(analytics, expected=service.redirected, within_seconds=60)
-    ages = histogram_metric.recorded(before, analytics.metrics(), "event_age_when_counted_seconds")
-    age = 1000 * histogram_metric.percentile(ages, 0.99)
-    name = f"age of an event when it is counted: p99, at {_SLOW_RATE:,} redirects/s"
-    run.figure(name, "ms", [age], goal=Goal(1000, 250, less_is_better=True), scales=False)
 
 
 def _visit(run: Run, service: Service, rate: float, seconds: float) -> open_loop.Waits:

@@ -9,8 +9,9 @@ from pathlib import Path
 
 import msgspec
 
-from bench.harness import traffic
+from bench.harness import histogram_metric, open_loop, traffic
 from bench.harness.closed_loop import Load
+from bench.harness.results import Goal
 from bench.harness.run import Run
 from bench.harness.services import Lost, Service
 from tests.end_to_end.systems import WITH_KEY
@@ -19,6 +20,7 @@ from urlshortener.events.spool.spool import Spool
 from urlshortener.events.visitor import Visitors
 
 _PAGE = 100
+_RATE_FOR_AGES = 5_000
 
 
 class _Counts(msgspec.Struct):
@@ -72,6 +74,17 @@ def check_counts(run: Run, service: Service, loads: Sequence[Load]) -> None:
     seconds_until_counted(service, expected=redirected, within_seconds=60)
     found = total(service.urls[1])
     run.check(f"{redirected:,} redirects, {found:,} counted", holds=redirected == found)
+
+
+def measure_ages(run: Run, service: Service, analytics: Service, *, on: Sequence[int]) -> None:
+    """Measure the age of events when they are counted, at 5,000 redirects a second. The load runs on the cores `on`."""
+    before, seconds = analytics.metrics(), 5 * run.effort.seconds
+    open_loop.run(service.urls[0], run.requests(), per_second=_RATE_FOR_AGES, seconds=seconds, on=on, spins=False)
+    seconds_until_counted(analytics, expected=service.redirected, within_seconds=60)
+    ages = histogram_metric.recorded(before, analytics.metrics(), "event_age_when_counted_seconds")
+    age = 1000 * histogram_metric.percentile(ages, 0.99)
+    name = f"age of an event when it is counted: p99, at {_RATE_FOR_AGES:,} redirects/s"
+    run.figure(name, "ms", [age], goal=Goal(1000, 250, less_is_better=True), scales=False)
 
 
 def publish(folder: Path, broker: Broker, count: int) -> None:

@@ -281,7 +281,7 @@ async def test_the_next_batch_waits_for_the_interval_of_the_store_unless_it_is_f
     [
         pytest.param([250, 250], [250, 250], id="5,000 a second"),
         pytest.param([500, 500, 500, 10, 1], [1510, 1], id="10,000 a second, then few"),
-        pytest.param([500] * 21, [10_000, 500], id="10,000 a second, for more than a second"),
+        pytest.param([500] * 22, [10_500, 500], id="10,000 a second, for more than a second"),
     ],
 )
 async def test_a_batch_is_collected_for_longer_while_events_arrive_fast(

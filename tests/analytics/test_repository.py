@@ -4,7 +4,7 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from datetime import UTC, datetime, timedelta
-from itertools import count
+from itertools import count, product
 from pathlib import Path
 from random import Random
 from zoneinfo import ZoneInfo
@@ -356,6 +356,14 @@ async def test_a_visitor_is_counted_once_a_day(stats: AnalyticsRepository) -> No
     await record(stats, event(0, visitor="ann"), event(1, visitor="ann"), event(2, visitor="bob"), event(3))
     await record(stats, event(4, visitor="ann", at=NOON + timedelta(hours=11)))
     assert await visitors(stats) == 2
+
+
+async def test_new_visitors_are_counted_in_a_large_batch_with_returning_ones(stats: AnalyticsRepository) -> None:
+    codes = [f'"ü\\{number}' for number in range(600)]
+    await record(stats, *(event(number, code, visitor="ann") for number, code in enumerate(codes)))
+    visits = product(codes, ("ann", "bob"))
+    await record(stats, *(event(number, code, visitor=name) for number, (code, name) in enumerate(visits, 600)))
+    assert [link.visitors for link in await stats.get_many(codes)] == [2] * 600
 
 
 async def test_a_visitor_is_counted_again_on_another_day(stats: AnalyticsRepository) -> None:

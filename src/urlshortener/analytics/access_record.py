@@ -141,7 +141,8 @@ def _hash_visitor(visitor: str) -> bytes:
 
 def to_microseconds(at: datetime) -> int:
     """Microseconds since 1970, exactly."""
-    return (at - _EPOCH_START) // _MICROSECOND
+    since = at - _EPOCH_START  # adding up its parts is faster than dividing it
+    return (since.days * 86_400 + since.seconds) * 1_000_000 + since.microseconds
 
 
 def from_microseconds(at_us: int) -> datetime:

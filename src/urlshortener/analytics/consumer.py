@@ -135,9 +135,15 @@ class AccessConsumer:
                 started = self._clock()
                 await free_slots.acquire()
                 if limits.interval_seconds:
-                    remaining_seconds = limits.interval_seconds - (self._clock() - started)
-                    await buffer.wait_for_events(limits.events, remaining_seconds - _BUSY_CHECK_SECONDS)
-                    await buffer.wait_while_busy(limits.events)
+                    await self._collect_batch(buffer, started)
+
+    async def _collect_batch(self, buffer: "_DeliveryBuffer", started: float) -> None:
+        """Wait until the next batch is due or full. The previous batch began at `started`."""
+        limits = self._repository.batch_limits
+        await buffer.wait_for_events(limits.events, started + limits.interval_seconds - self._clock())
+        seconds = max(limits.interval_seconds, self._clock() - started)
+        if buffer.event_count >= _BUSY_EVENTS_PER_SECOND * seconds:
+            await buffer.wait_while_busy(limits.events)
 
     async def _process(self, deliveries: Sequence[Delivery]) -> None:
         batch = await self._record(deliveries)
@@ -215,29 +221,29 @@ class _DeliveryBuffer:
 
     def __init__(self) -> None:
         self._deliveries: list[Delivery] = []
-        self._event_count = 0
+        self.event_count = 0
         self._has_deliveries = asyncio.Event()
 
     async def collect(self, deliveries: AsyncIterator[Delivery]) -> None:
         async for delivery in deliveries:
             self._deliveries.append(delivery)
-            self._event_count += len(delivery.events)
+            self.event_count += len(delivery.events)
             self._has_deliveries.set()
 
     async def wait_for_events(self, count: int, max_seconds: float) -> None:
         """Wait until this many events have been collected, or until the time is up."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(max_seconds):
-                while self._event_count < count:
+                while self.event_count < count:
                     self._has_deliveries.clear()
                     await self._has_deliveries.wait()
 
     async def wait_while_busy(self, count: int) -> None:
         """Wait briefly, and keep collecting while events arrive fast. Stop at `count` events or after one second."""
         for _ in range(_MAX_BUSY_CHECKS):
-            before = self._event_count
+            before = self.event_count
             await self.wait_for_events(count, _BUSY_CHECK_SECONDS)
-            if self._event_count - before < _BUSY_EVENTS_PER_SECOND * _BUSY_CHECK_SECONDS:
+            if self.event_count - before < _BUSY_EVENTS_PER_SECOND * _BUSY_CHECK_SECONDS:
                 return
 
     async def next_batch(self, max_events: int) -> list[Delivery]:
@@ -246,7 +252,7 @@ class _DeliveryBuffer:
             self._has_deliveries.clear()
             await self._has_deliveries.wait()
         batch, self._deliveries = _split_batch(self._deliveries, max_events)
-        self._event_count -= sum(len(delivery.events) for delivery in batch)
+        self.event_count -= sum(len(delivery.events) for delivery in batch)
         return batch
 
 

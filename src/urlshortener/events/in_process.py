@@ -15,7 +15,7 @@ from urlshortener.telemetry import DEAD_LETTERS, LOG
 
 _MAX_UNACKNOWLEDGED_EVENTS = 16_384  # limits memory use while the disk is slow; other events wait in the spool
 _MAX_BATCH_EVENTS = 256
-_COLLECT_SECONDS = 0.02  # the pause after catching up, so that deliveries are fewer and larger
+_COLLECT_SECONDS = 0.01  # the pause after catching up, so that deliveries are fewer and larger
 _RETRY_SECONDS = 30.0
 _HOST = os.uname().nodename
 

@@ -18,7 +18,7 @@ _SMALL_CHUNK_ROWS = 10
 def insert_rows(connection: sqlite3.Connection, statement: str, rows: Sequence[Sequence[object]]) -> list[Any]:
     """Execute a statement in which `{rows}` stands for these rows.
 
-    Return the rows of its RETURNING clause.
+    The statement is executed for up to 500 rows at a time. Return the results of all executions.
     """
     returned: list[Any] = []
     size = _SMALL_CHUNK_ROWS if len(rows) <= _SMALL_CHUNK_ROWS else _CHUNK_ROWS

@@ -13,6 +13,8 @@ from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, TypeVar
 
+import msgspec
+
 from urlshortener.analytics.access_record import (
     DAYS_OPEN,
     EPOCH_RETENTION,
@@ -58,7 +60,13 @@ Result = TypeVar("Result")
 
 _CALL_SECONDS = 5.0
 _READERS = 2
-_ADD_VISITORS = "INSERT OR IGNORE INTO visitors {rows} RETURNING day, code"
+_decode_visitors = msgspec.json.Decoder(list[tuple[int, str, int]]).decode
+# The result is one row. With INSERT and RETURNING, the driver would wait for the GIL after each new visitor.
+_FIND_NEW_VISITORS = """
+SELECT json_group_array(json_array(column1, column2, column3)) FROM ({rows})
+WHERE NOT EXISTS (SELECT 1 FROM visitors WHERE day = column1 AND code = column2 AND visitor = column3)
+"""
+_ADD_VISITORS = "INSERT INTO visitors {rows}"
 _COUNT_LINKS = """
 INSERT INTO links (code, access_count, bots, visitors, last_us) {rows}
 ON CONFLICT (code) DO UPDATE SET
@@ -96,7 +104,7 @@ class SqliteAnalytics:
     """
 
     # A batch rewrites the rows of all its links, however many clicks each has. So a few large batches are fastest.
-    batch_limits = BatchLimits(events=16_384, concurrent_batches=1, interval_seconds=0.1)
+    batch_limits = BatchLimits(events=16_384, concurrent_batches=1, interval_seconds=0.05)
     grace_seconds = 0.0  # a commit is on disk before record() returns
     generation = 0
 
@@ -302,9 +310,17 @@ def _count(connection: sqlite3.Connection, accesses: Sequence[Access], now_us: i
         for access in accesses
         if access.visitor is not None and access.day >= first_open_day
     }
-    new_visitors = insert_rows(connection, _ADD_VISITORS, sorted(visitors, key=itemgetter(1)))
+    new_visitors = _add_visitors(connection, sorted(visitors, key=itemgetter(1)))
     _count_links(connection, accesses, new_visitors)
     count_days(connection, [each for each in accesses if first_open_day <= each.day <= last_day], Counter(new_visitors))
+
+
+def _add_visitors(connection: sqlite3.Connection, visitors: Sequence[tuple[int, str, int]]) -> Sequence[DayAndCode]:
+    """Store visitors as (day, code, hash). Return the day and code of each one that was not stored before."""
+    found = insert_rows(connection, _FIND_NEW_VISITORS, visitors)
+    new = [visitor for (text,) in found for visitor in _decode_visitors(text)]
+    insert_rows(connection, _ADD_VISITORS, new)
+    return [(day, code) for day, code, _ in new]
 
 
 def _count_links(
