@@ -12,7 +12,7 @@ import msgspec
 from sqlalchemy import Executable, Table, and_, bindparam, delete, select, tuple_, union_all
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from urlshortener.analytics.access_record import date_of, day_number
+from urlshortener.analytics.access_record import DAYS_OPEN, date_of, day_number
 from urlshortener.analytics.day_record import DayClicks, DayRecord, merge, only_quarter_hours, without_quarter_hours
 from urlshortener.database.base import Database, RowRefused
 from urlshortener.database.schema import link_days, link_months, link_quarter_hours
@@ -50,6 +50,11 @@ class Retention:
 def next_month(day: date) -> date:
     """The first day of the following month."""
     return (day.replace(day=1) + timedelta(days=31)).replace(day=1)
+
+
+def may_be_archived(day: int, today: int) -> bool:
+    """Whether the records of a day may have been moved to the archive. Both days are counted from 1970."""
+    return day <= today - DAYS_OPEN.days  # the stores close days by the date in UTC, which may be one day after `today`
 
 
 class DayArchive:

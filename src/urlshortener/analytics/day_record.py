@@ -94,6 +94,12 @@ def without_quarter_hours(record: DayRecord) -> DayRecord:
     return {key: number for key, number in record.items() if key[0] < _QUARTER_HOUR}
 
 
+def add_numbers(total: dict[str, int], record: DayRecord) -> None:
+    """Add each number of a record to `total`, without a limit on the number of keys."""
+    for key, number in record.items():
+        total[key] = total.get(key, 0) + number
+
+
 def add_values(record: dict[str, int], values: Mapping[str, int], *, size: int = 0) -> None:
     """Add numbers to a record. Rare values of a dimension may be counted as OTHER.
 
@@ -105,8 +111,7 @@ def add_values(record: dict[str, int], values: Mapping[str, int], *, size: int =
         distinct = record.get(key[0], 0)
         before.setdefault(key[0], distinct)
         record[key[0]] = distinct + 1
-    for key, clicks in values.items():
-        record[key] = record.get(key, 0) + clicks
+    add_numbers(record, values)
     for dimension, distinct in before.items():
         limit = MAX_VALUES
         if size > MAX_VALUES_BYTES and dimension in _UNBOUNDED:
@@ -162,8 +167,7 @@ def sum_records(records: Iterable[DayRecord]) -> Counter[str]:
     """Sum the numbers of each key. Quarter-hours and keys with only one character, such as `1`, are left out."""
     total: dict[str, int] = {}  # faster than a Counter
     for record in records:
-        for key, number in record.items():
-            total[key] = total.get(key, 0) + number
+        add_numbers(total, record)
     return Counter({key: number for key, number in total.items() if len(key) > 1 and key[0] < _QUARTER_HOUR})
 
 

@@ -1,14 +1,23 @@
 """Adds up the clicks on many links, for example on all links with a tag."""
 
 import asyncio
-from collections import OrderedDict, defaultdict
+from collections import OrderedDict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
 
 from urlshortener.analytics.access_record import DAYS_OPEN
-from urlshortener.analytics.day_archive import DayArchive
-from urlshortener.analytics.day_record import BOTS, CLICKS, LINK, DayClicks, DayRecord, merge, only_quarter_hours
+from urlshortener.analytics.day_archive import DayArchive, may_be_archived
+from urlshortener.analytics.day_record import (
+    BOTS,
+    CLICKS,
+    LINK,
+    DayClicks,
+    DayRecord,
+    add_numbers,
+    merge,
+    only_quarter_hours,
+)
 from urlshortener.analytics.repository import AnalyticsRepository
 
 MAX_LINKS = 1_000
@@ -76,6 +85,18 @@ class LinkGroups:
                 sums.by_day.update(await add_up(group.codes, range(step[0], step[-1] + 1), today, detail))
         return {day: sums.by_day[day].record for day in days}
 
+    async def clicks_by_link(
+        self, codes: Collection[str], days: range, today: int
+    ) -> Mapping[str, Mapping[int, DayClicks]]:
+        """Return the current clicks of each link by code and day. Links and days without clicks are left out."""
+        first, last = days.start, days.stop - 1
+        recent = await self._repository.clicks_by_day(codes, first, last)
+        found = {code: dict(by_day) for code, by_day in recent.items()}
+        if may_be_archived(first, today):  # read the archive last, because days are moved from the repository to it
+            for code, archived in (await self._archive.find_clicks(codes, first, last)).items():
+                found.setdefault(code, {}).update(archived)
+        return found
+
     def _sums_of(self, group: LinkGroup) -> _Sums:
         sums = self._groups.setdefault(group, _Sums())
         self._groups.move_to_end(group)
@@ -92,21 +113,14 @@ class LinkGroups:
 
     async def _add_up_totals(self, codes: Sequence[str], days: range, today: int, detail: Detail) -> Mapping[int, _Sum]:
         read_at = self._clock()
-        found: defaultdict[int, dict[str, DayClicks]] = defaultdict(dict)
-        for code, by_day in (await self._repository.clicks_by_day(codes, days[0], days[-1])).items():
-            for day, clicks in by_day.items():
-                found[day][code] = clicks
-        if _may_be_archived(days, today):  # read the archive last, because days are moved from the repository to it
-            for code, archived in (await self._archive.find_clicks(codes, days[0], days[-1])).items():
-                for day, clicks in archived:
-                    found[day][code] = clicks
-        return {day: _Sum(_totals(found[day].values()), detail, read_at) for day in days}
+        links = (await self.clicks_by_link(codes, days, today)).values()
+        return {day: _Sum(_totals([link[day] for link in links if day in link]), detail, read_at) for day in days}
 
     async def _add_up_records(
         self, codes: Sequence[str], days: range, today: int, detail: Detail
     ) -> Mapping[int, _Sum]:
         read_at = self._clock()
-        if not _may_be_archived(days, today):  # only the archive stores quarter-hours separately
+        if not may_be_archived(days.start, today):  # only the archive stores quarter-hours separately
             detail = Detail.QUARTER_HOURS
         sums = {}
         for day, records in (await self._read(codes, days, today, detail is Detail.QUARTER_HOURS)).items():
@@ -120,7 +134,7 @@ class LinkGroups:
         """Return the records by day and code."""
         found = await asyncio.gather(*(self._repository.records_of_day(day, codes) for day in days))
         records: dict[int, dict[str, DayRecord]] = {day: dict(of_day) for day, of_day in zip(days, found, strict=True)}
-        if not _may_be_archived(days, today):
+        if not may_be_archived(days.start, today):
             return records
         # Read the archive last, because days are moved from the repository to it.
         for code, of_code in (await self._archive.find(codes, days[0], days[-1])).items():
@@ -133,10 +147,6 @@ class LinkGroups:
         return records
 
 
-def _may_be_archived(days: range, today: int) -> bool:
-    return days[0] <= today - DAYS_OPEN.days
-
-
 def _totals(clicks: Collection[DayClicks]) -> DayRecord:
     return {CLICKS: sum(each.clicks for each in clicks), BOTS: sum(each.bots for each in clicks)}
 
@@ -144,7 +154,6 @@ def _totals(clicks: Collection[DayClicks]) -> DayRecord:
 def _add_up(records: Mapping[str, DayRecord]) -> DayRecord:
     total: dict[str, int] = {}
     for record in records.values():
-        for key, number in record.items():
-            total[key] = total.get(key, 0) + number
+        add_numbers(total, record)
     by_link = {LINK + code: record.get(CLICKS, 0) - record.get(BOTS, 0) for code, record in records.items()}
     return {**merge([total]), **by_link, **only_quarter_hours(total)}

@@ -7,8 +7,8 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, 
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta, tzinfo
 
-from urlshortener.analytics.access_record import DAYS_OPEN, date_of, day_number, day_of, quarter_hours_between
-from urlshortener.analytics.day_archive import DayArchive, Retention, next_month
+from urlshortener.analytics.access_record import date_of, day_number, day_of, quarter_hours_between
+from urlshortener.analytics.day_archive import DayArchive, Retention, may_be_archived, next_month
 from urlshortener.analytics.day_record import (
     ALL_LINKS,
     BOTS,
@@ -19,6 +19,7 @@ from urlshortener.analytics.day_record import (
     VISITORS,
     DayClicks,
     DayRecord,
+    add_numbers,
     in_space,
     quarter_hours,
     sum_records,
@@ -197,11 +198,7 @@ class AnalyticsService:
     async def _clicks_by_day(
         self, codes: Collection[str], first: int, last: int
     ) -> Mapping[str, Mapping[int, DayClicks]]:
-        found = {code: dict(days) for code, days in (await self._repository.clicks_by_day(codes, first, last)).items()}
-        if self._may_be_archived(first):  # read the archive last, because days are moved from the repository to it
-            for code, archived in (await self._archive.find_clicks(codes, first, last)).items():
-                found.setdefault(code, {}).update(archived)
-        return found
+        return await self._groups.clicks_by_link(codes, range(first, last + 1), day_number(self.today))
 
     # ---- periods
 
@@ -381,8 +378,7 @@ class AnalyticsService:
         return ((day, {CLICKS: count}) for day, count in clicks.items())
 
     def _may_be_archived(self, day: int) -> bool:
-        # The stores close days by the date in UTC, which may already be one day later than `today`.
-        return day <= day_number(self.today) - DAYS_OPEN.days
+        return may_be_archived(day, day_number(self.today))
 
     @property
     def today(self) -> date:
@@ -489,8 +485,7 @@ async def _sum_in_steps(records: Sequence[tuple[int, DayRecord]]) -> Counter[str
     total: dict[str, int] = {}
     keys = 0
     for _, record in records:
-        for key, number in record.items():
-            total[key] = total.get(key, 0) + number
+        add_numbers(total, record)
         keys += len(record)
         if keys >= _KEYS_PER_STEP:
             keys = 0
