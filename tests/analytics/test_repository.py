@@ -455,12 +455,13 @@ async def test_days_outside_the_range_are_not_returned(stats: AnalyticsRepositor
     assert await stats.days("cat", 0, TODAY - 9) == {}
 
 
-async def test_the_records_of_many_links_for_one_day_are_returned_by_code(stats: AnalyticsRepository) -> None:
+async def test_the_records_of_many_links_are_returned_by_code_and_day(stats: AnalyticsRepository) -> None:
     await record(stats, event(0), event(1, "dog"), event(2, "dog", at=NOON - DAY), event(3, "fox"))
-    found = await stats.records_of_day(TODAY, ["cat", "dog", "owl"])
-    assert {code: record["8c"] for code, record in found.items()} == {"cat": 1, "dog": 1}
-    assert (await stats.records_of_day(TODAY - 1, ["cat", "dog"])).keys() == {"dog"}
-    assert await stats.records_of_day(TODAY, []) == {}
+    found = await stats.records_by_day(["cat", "dog", "owl"], TODAY - 1, TODAY)
+    clicks = {code: {day: record["8c"] for day, record in by_day.items()} for code, by_day in found.items()}
+    assert clicks == {"cat": {TODAY: 1}, "dog": {TODAY - 1: 1, TODAY: 1}}
+    assert (await stats.records_by_day(["cat", "dog"], TODAY - 2, TODAY - 1)).keys() == {"dog"}
+    assert await stats.records_by_day([], TODAY, TODAY) == {}
 
 
 async def test_the_clicks_of_several_links_are_read_in_one_request(stats: AnalyticsRepository) -> None:

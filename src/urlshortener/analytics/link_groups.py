@@ -132,8 +132,10 @@ class LinkGroups:
         self, codes: Sequence[str], days: range, today: int, with_quarter_hours: bool
     ) -> Mapping[int, Mapping[str, DayRecord]]:
         """Return the records by day and code."""
-        found = await asyncio.gather(*(self._repository.records_of_day(day, codes) for day in days))
-        records: dict[int, dict[str, DayRecord]] = {day: dict(of_day) for day, of_day in zip(days, found, strict=True)}
+        records: dict[int, dict[str, DayRecord]] = {day: {} for day in days}
+        for code, by_day in (await self._repository.records_by_day(codes, days[0], days[-1])).items():
+            for day, record in by_day.items():
+                records[day][code] = record
         if not may_be_archived(days.start, today):
             return records
         # Read the archive last, because days are moved from the repository to it.

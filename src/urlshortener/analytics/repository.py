@@ -146,8 +146,10 @@ class AnalyticsRepository(Protocol):
         """
         ...
 
-    async def records_of_day(self, day: int, codes: Collection[str]) -> Mapping[str, DayRecord]:
-        """The records of many links for one day, by code. Otherwise like `days`."""
+    async def records_by_day(
+        self, codes: Collection[str], first: int, last: int
+    ) -> Mapping[str, Mapping[int, DayRecord]]:
+        """Like `days`, for many links, by code. Links without records are left out."""
         ...
 
     async def earlier_quarter_hours(self, code: str, quarter_hours: range) -> Mapping[int, int]:

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from importlib.resources import files
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -42,6 +42,8 @@ from urlshortener.clock import utc_now
 from urlshortener.errors import InvalidRequest
 from urlshortener.events.event import Progress
 from urlshortener.telemetry import BREAKDOWNS_PAUSED, LOG, database_span
+
+Decoded = TypeVar("Decoded")
 
 _PARTS = ("layout", "deduplication", "counts", "progress", "batch", "queries", "register")
 _FOLDER = files("urlshortener.analytics.redis") / "functions"
@@ -166,14 +168,16 @@ class RedisAnalytics:
     async def clicks_by_day(
         self, codes: Collection[str], first: int, last: int
     ) -> Mapping[str, Mapping[int, DayClicks]]:
-        found: defaultdict[str, dict[int, DayClicks]] = defaultdict(dict)
-        for day, code, packed in await self._read_days(codes, first, last):
-            found[code][day] = _decode_clicks(packed)
-        return found
+        return await self._read_days(codes, first, last, _decode_clicks)
 
-    async def _read_days(self, codes: Collection[str], first: int, last: int) -> Sequence[tuple[int, str, msgspec.Raw]]:
-        days = _kept_days(first, last)
-        return _decode_days(await self._call_reading("days", days[0], days[-1], *codes)) if days and codes else []
+    async def _read_days(
+        self, codes: Collection[str], first: int, last: int, decode: Callable[[msgspec.Raw], Decoded]
+    ) -> Mapping[str, Mapping[int, Decoded]]:
+        found: defaultdict[str, dict[int, Decoded]] = defaultdict(dict)
+        if codes and (days := _kept_days(first, last)):
+            for day, code, packed in _decode_days(await self._call_reading("days", days[0], days[-1], *codes)):
+                found[code][day] = decode(packed)
+        return found
 
     async def top(self, limit: int, offset: int) -> StatsPage:
         total, *page = await self._call_reading("top", offset, limit)
@@ -182,13 +186,12 @@ class RedisAnalytics:
         return StatsPage([_link_stats(code.decode(), record) for code, record in rows if record], total)
 
     async def days(self, code: str, first: int, last: int) -> Mapping[int, DayRecord]:
-        return {day: _decode_record(packed) for day, _, packed in await self._read_days([code], first, last)}
+        return (await self.records_by_day([code], first, last)).get(code, {})
 
-    async def records_of_day(self, day: int, codes: Collection[str]) -> Mapping[str, DayRecord]:
-        if not codes:
-            return {}
-        (reply,) = await self._client.read(("HMGET", f"us:d:{day}", *codes))
-        return {code: _decode_record(packed) for code, packed in zip(codes, reply, strict=True) if packed}
+    async def records_by_day(
+        self, codes: Collection[str], first: int, last: int
+    ) -> Mapping[str, Mapping[int, DayRecord]]:
+        return await self._read_days(codes, first, last, _decode_record)
 
     async def earlier_quarter_hours(self, code: str, quarter_hours: range) -> Mapping[int, int]:
         spans = _span(quarter_hours.start), _span(quarter_hours.stop - 1)

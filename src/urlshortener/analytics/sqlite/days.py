@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain
+from typing import TypeVar
 
 import msgspec
 
@@ -16,7 +17,6 @@ from urlshortener.analytics.day_record import (
     CLICKS,
     TOP_LINKS,
     VISITORS,
-    DayClicks,
     DayRecord,
     add_values,
     in_space,
@@ -27,8 +27,8 @@ from urlshortener.analytics.sqlite.bulk_insert import insert_rows
 from urlshortener.analytics.sqlite.deduplication import to_json
 
 DayAndCode = tuple[int, str]
+Decoded = TypeVar("Decoded")
 
-_decode_clicks = msgspec.json.Decoder(DayClicks).decode
 _decode_record = msgspec.json.Decoder(dict[str, int]).decode
 _split_records = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _RECORDS_IN_A_STEP = 1_000  # limits the memory that a large batch needs
@@ -47,8 +47,7 @@ WITH RECURSIVE days (day) AS (
 )
 SELECT day, clicks FROM days JOIN day_values USING (day) WHERE code = ? AND day <= ?
 """
-_FIND_DAY = "SELECT code, clicks FROM day_values WHERE day = ? AND code IN (SELECT value FROM json_each(?))"
-_FIND_CLICKS = """
+_FIND_RECORDS = """
 SELECT code, day, clicks FROM day_values
 WHERE day IN (SELECT value FROM json_each(?)) AND code IN (SELECT value FROM json_each(?))
 """
@@ -141,20 +140,15 @@ def find_days(connection: sqlite3.Connection, code: str, first: int, last: int) 
     return {day: msgspec.json.decode(text) for day, text in connection.execute(_FIND, (first, last, code, last))}
 
 
-def find_day(connection: sqlite3.Connection, day: int, codes: Collection[str]) -> Mapping[str, DayRecord]:
-    """Return the records of these links for one day, by code."""
-    rows = connection.execute(_FIND_DAY, (day, to_json(list(codes))))
-    return {code: msgspec.json.decode(text) for code, text in rows}
-
-
-def find_clicks(
-    connection: sqlite3.Connection, codes: Collection[str], first: int, last: int
-) -> Mapping[str, Mapping[int, DayClicks]]:
-    """Return the clicks of several links by code and day, from `first` to `last` inclusive."""
-    found: defaultdict[str, dict[int, DayClicks]] = defaultdict(dict)
+def find_records(
+    connection: sqlite3.Connection, codes: Collection[str], first: int, last: int, record_type: type[Decoded]
+) -> Mapping[str, Mapping[int, Decoded]]:
+    """Return the records of several links by code and day, from `first` to `last` inclusive, decoded as this type."""
+    decode = msgspec.json.Decoder(record_type).decode
+    found: defaultdict[str, dict[int, Decoded]] = defaultdict(dict)
     days = to_json(list(range(first, last + 1)))
-    for code, day, text in connection.execute(_FIND_CLICKS, (days, to_json(list(codes)))):
-        found[code][day] = _decode_clicks(text)
+    for code, day, text in connection.execute(_FIND_RECORDS, (days, to_json(list(codes)))):
+        found[code][day] = decode(text)
     return found
 
 

@@ -42,10 +42,9 @@ from urlshortener.analytics.sqlite.days import (
     DayAndCode,
     count_days,
     delete_records,
-    find_clicks,
     find_closed_day,
-    find_day,
     find_days,
+    find_records,
 )
 from urlshortener.analytics.sqlite.deduplication import CountedRequests, FirstTries, mark_counted, to_json
 from urlshortener.analytics.sqlite.progress import count_in_ranges, read_epochs, shorten_epochs, update_epochs
@@ -170,7 +169,7 @@ class SqliteAnalytics:
     async def clicks_by_day(
         self, codes: Collection[str], first: int, last: int
     ) -> Mapping[str, Mapping[int, DayClicks]]:
-        return await self._read(lambda connection: find_clicks(connection, codes, first, last))
+        return await self._read(lambda connection: find_records(connection, codes, first, last, DayClicks))
 
     async def top(self, limit: int, offset: int) -> StatsPage:
         return await self._read(lambda connection: _page(connection, limit, offset))
@@ -178,8 +177,10 @@ class SqliteAnalytics:
     async def days(self, code: str, first: int, last: int) -> Mapping[int, DayRecord]:
         return await self._read(lambda connection: find_days(connection, code, first, last))
 
-    async def records_of_day(self, day: int, codes: Collection[str]) -> Mapping[str, DayRecord]:
-        return await self._read(lambda connection: find_day(connection, day, codes))
+    async def records_by_day(
+        self, codes: Collection[str], first: int, last: int
+    ) -> Mapping[str, Mapping[int, DayRecord]]:
+        return await self._read(lambda connection: find_records(connection, codes, first, last, dict[str, int]))
 
     async def earlier_quarter_hours(self, code: str, quarter_hours: range) -> Mapping[int, int]:
         first_day, last_day = quarter_hours.start // QUARTER_HOURS_PER_DAY, quarter_hours.stop // QUARTER_HOURS_PER_DAY
