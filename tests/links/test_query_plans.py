@@ -163,8 +163,8 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
         assert not re.search(r"Seq Scan|\bSCAN links$", plan, re.MULTILINE), f"{name}: {plan}"
         assert name == "a deletion of expired keys" or not re.search("Sort|TEMP B-TREE", plan), f"{name}: {plan}"
     for selection, index in (
-        (LinkFilter("code4321"), "links_search"),
-        (LinkFilter(domain="evil.example"), "links_search"),
+        (LinkFilter("code4321"), r"links_search\b"),
+        (LinkFilter(domain="evil.example"), r"links_search\b"),
         (LinkFilter(tag="sale"), "links_search_tags|links_tags"),
         (LinkFilter(state="disabled"), "links_disabled"),
         (LinkFilter(state="expired"), "links_with_end"),
@@ -182,7 +182,7 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("filters", [{}, {"state": "active"}, {"created_after": NOW}], ids=str)
-async def test_sqlite_counts_a_common_word_in_the_index_of_texts(
+async def test_sqlite_counts_a_common_word_with_the_search_text_index(
     database: RecordingDatabase, filters: dict[str, Any]
 ) -> None:
     selection = LinkFilter("EXAMPLE", space=FIRST_SPACE, **filters)

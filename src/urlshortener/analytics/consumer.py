@@ -142,6 +142,7 @@ class AccessConsumer:
         limits = self._repository.batch_limits
         await buffer.wait_for_events(limits.events, started + limits.interval_seconds - self._clock())
         seconds = max(limits.interval_seconds, self._clock() - started)
+        # Check the rate first, because `wait_while_busy` would delay every batch.
         if buffer.event_count >= _BUSY_EVENTS_PER_SECOND * seconds:
             await buffer.wait_while_busy(limits.events)
 

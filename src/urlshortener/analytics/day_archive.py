@@ -54,7 +54,8 @@ def next_month(day: date) -> date:
 
 def may_be_archived(day: int, today: int) -> bool:
     """Whether the records of a day may have been moved to the archive. Both days are counted from 1970."""
-    return day <= today - DAYS_OPEN.days  # the stores close days by the date in UTC, which may be one day after `today`
+    # The stores close days by the date in UTC, which may already be one day later than `today`.
+    return day <= today - DAYS_OPEN.days
 
 
 class DayArchive:

@@ -200,13 +200,14 @@ class PostgresqlDatabase:
         return contains if newest is None else _in_newest_links(contains, newest, before)
 
     def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
-        # This may be evaluated for every link, so it avoids the slow operations: joining texts, `substr` and LIKE.
+        # This may be evaluated for every link, so it avoids two slow operations: joining texts, and `substr`.
         target, tags = rows.c.target, type_coerce(rows.c.tags, Text)
         is_short = func.octet_length(target) <= SEARCHED_LENGTH
         start = case((is_short, target), else_=func.substr(target, 1, SEARCHED_LENGTH))
         fields = start, rows.c.title, func.nullif(tags, "[]"), rows.c.code
         in_any_case = (func.strpos(func.lower(collate(field, "C")), word.lower()) > 0 for field in fields)
-        return _without_index(or_(and_(func.strpos(target, word) > 0, is_short), *in_any_case))
+        is_in_target = and_(is_short, target.contains(word, autoescape=True))  # faster than converting the case
+        return _without_index(or_(is_in_target, *in_any_case))
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
         items = func.jsonb_build_array(literal(tag, Text))

@@ -183,7 +183,7 @@ def searched_text(rows: FromClause) -> ColumnElement[str]:
 
     `rows` has the columns of a link. The search indexes contain the same expression (migrations 0010 and 0022).
     """
-    return Grouping(
+    return Grouping(  # without the parentheses, a collation would only apply to the last part
         rows.c.code.concat(_SPACE)
         .concat(func.coalesce(rows.c.title, _SPACE))
         .concat(_SPACE)

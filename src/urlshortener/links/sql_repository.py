@@ -454,12 +454,12 @@ class SqlLinkRepository:
         return await self.count(selection, _MAX_SORTED) < _MAX_SORTED
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
-        is_common = await self._is_common(selection.text)
-        needs_index = (selection.text and not is_common) or selection.tag or selection.domain
-        if selection.state == ACTIVE and not needs_index and limit is None:
-            statement = active_count_statement(self._database, selection, self._now(), is_common_text=is_common)
+        if selection.state == ACTIVE and not selection.is_search and limit is None:
+            statement = active_count_statement(self._database, selection, self._now())
             ((count,),) = await self._database.read_slowly(partial(_all, statement=statement))
             return int(count)
+        is_common = await self._is_common(selection.text)
+        needs_index = (selection.text and not is_common) or selection.tag or selection.domain
         for newest in (_NEWEST_MATCHES, None) if needs_index and limit else (None,):
             conditions = conditions_of(self._database, selection, self._now(), newest, is_common_text=is_common)
             (row,) = await self._database.read_slowly(partial(_all, statement=count_statement(conditions, limit)))

@@ -99,15 +99,11 @@ def count_statement(conditions: Sequence[ColumnElement[bool]], limit: int | None
     return select(func.count()).select_from(matches.subquery())
 
 
-def active_count_statement(
-    database: Database, selection: LinkFilter, now: datetime, *, is_common_text: bool
-) -> Select[Any]:
+def active_count_statement(database: Database, selection: LinkFilter, now: datetime) -> Select[Any]:
     """Count the active links by subtracting the others, which have indexes. This is faster than reading each link."""
 
     def count(state: str | None) -> ColumnElement[int]:
-        conditions = conditions_of(
-            database, dataclasses.replace(selection, state=state), now, is_common_text=is_common_text
-        )
+        conditions = conditions_of(database, dataclasses.replace(selection, state=state), now)
         return count_statement(conditions, None).scalar_subquery()
 
     return select(count(None) - count(DISABLED) - count(EXPIRED) - count(SCHEDULED))

@@ -1,4 +1,4 @@
-"""Writes many rows to SQLite with few statements.
+"""Passes many rows to SQLite with few statements.
 
 `executemany` would be slow: it releases the interpreter lock for each row, and must then wait until the thread that
 handles requests releases it.
@@ -15,10 +15,10 @@ _CHUNK_ROWS = 500
 _SMALL_CHUNK_ROWS = 10
 
 
-def insert_rows(connection: sqlite3.Connection, statement: str, rows: Sequence[Sequence[object]]) -> list[Any]:
+def execute_with_rows(connection: sqlite3.Connection, statement: str, rows: Sequence[Sequence[object]]) -> list[Any]:
     """Execute a statement in which `{rows}` stands for these rows.
 
-    The statement is executed for up to 500 rows at a time. Return the results of all executions.
+    The statement is executed for up to 500 rows at a time. Return all result rows.
     """
     returned: list[Any] = []
     size = _SMALL_CHUNK_ROWS if len(rows) <= _SMALL_CHUNK_ROWS else _CHUNK_ROWS

@@ -23,7 +23,7 @@ from urlshortener.analytics.day_record import (
     quarter_hour_keys,
     update_top_links,
 )
-from urlshortener.analytics.sqlite.bulk_insert import insert_rows
+from urlshortener.analytics.sqlite.bulk_insert import execute_with_rows
 from urlshortener.analytics.sqlite.deduplication import to_json
 
 DayAndCode = tuple[int, str]
@@ -85,14 +85,14 @@ def _count_day(
             record = _increment(text, keys[code])
             clicks[code] = record[CLICKS]
             rows.append((day, code, to_json(record)))
-        insert_rows(connection, _STORE, rows)
+        execute_with_rows(connection, _STORE, rows)
     all_name, top_name = in_space(ALL_LINKS, space), in_space(TOP_LINKS, space)
     stored = _read_records(connection, day, [all_name, top_name])
     sums = {all_name: _decode_record(stored[all_name])}
     add_values(sums[all_name], Counter(chain.from_iterable(keys.values())))
     if update_top_links(top_links := _decode_record(stored[top_name]), clicks):
         sums[top_name] = top_links
-    insert_rows(connection, _STORE, [(day, name, to_json(record)) for name, record in sums.items()])
+    execute_with_rows(connection, _STORE, [(day, name, to_json(record)) for name, record in sums.items()])
 
 
 def _keys_by_code(

@@ -37,7 +37,7 @@ from urlshortener.analytics.repository import (
     RecordResult,
     StatsPage,
 )
-from urlshortener.analytics.sqlite.bulk_insert import insert_rows
+from urlshortener.analytics.sqlite.bulk_insert import execute_with_rows
 from urlshortener.analytics.sqlite.days import (
     DayAndCode,
     count_days,
@@ -318,9 +318,9 @@ def _count(connection: sqlite3.Connection, accesses: Sequence[Access], now_us: i
 
 def _add_visitors(connection: sqlite3.Connection, visitors: Sequence[tuple[int, str, int]]) -> Sequence[DayAndCode]:
     """Store visitors as (day, code, hash). Return the day and code of each one that was not stored before."""
-    found = insert_rows(connection, _FIND_NEW_VISITORS, visitors)
+    found = execute_with_rows(connection, _FIND_NEW_VISITORS, visitors)
     new = [visitor for (text,) in found for visitor in _decode_visitors(text)]
-    insert_rows(connection, _ADD_VISITORS, new)
+    execute_with_rows(connection, _ADD_VISITORS, new)
     return [(day, code) for day, code, _ in new]
 
 
@@ -333,7 +333,7 @@ def _count_links(
     visitors = Counter([code for _, code in new_visitors])
     codes = sorted(clicks)  # rows are written faster in the order of the table
     rows = [(code, clicks[code], bots.get(code, 0), visitors.get(code, 0), last_us[code]) for code in codes]
-    insert_rows(connection, _COUNT_LINKS, rows)
+    execute_with_rows(connection, _COUNT_LINKS, rows)
 
 
 # ---- reading

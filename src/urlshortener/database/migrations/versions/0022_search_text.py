@@ -1,7 +1,7 @@
-"""Add an index with the searched text of each link to SQLite, which reads it to count the matches of a common word.
+"""Add a SQLite index of each link's searched text and state, for counting the matches of a common word.
 
-Reading this index is faster than reading the links. Its condition `code != ''` is always true: it keeps SQLite from
-using the index for other queries.
+Reading this index is faster than reading the links. Its condition `code != ''` is always true. It only keeps SQLite
+from using the index for other queries.
 """
 
 from alembic import op
@@ -11,7 +11,8 @@ down_revision = "0021"
 
 _SQLITE = """
 CREATE INDEX links_search_text ON links (
-  created_at, owner, code || ' ' || coalesce(title, ' ') || ' ' || tags || ' ' || substr(target, 1, 256)
+  created_at, owner, enabled, starts_at, expires_at,
+  code || ' ' || coalesce(title, ' ') || ' ' || tags || ' ' || substr(target, 1, 256)
 ) WHERE deleted_at IS NULL AND code != ''
 """
 
