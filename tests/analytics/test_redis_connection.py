@@ -114,6 +114,22 @@ async def test_a_call_never_receives_the_reply_to_a_cancelled_call(connect: Conn
         assert await client.read(("ECHO", "next")) == [b"next"]
 
 
+@pytest.mark.parametrize("is_connected", [False, True])
+async def test_a_call_can_be_cancelled_at_any_moment(connect: Connect, is_connected: bool) -> None:
+    async with FakeServer(ECHO=bulk(b"next")) as server:
+        for iterations in range(40):
+            client = connect(RedisServer("127.0.0.1", server.port))
+            if is_connected:
+                await client.read(("ECHO", "next"))
+            call = asyncio.ensure_future(client.read(("ECHO", "next")))
+            for _ in range(iterations):
+                await asyncio.sleep(0)
+            was_running = call.cancel()
+            await asyncio.wait([call])
+            assert call.cancelled() == was_running, f"after {iterations} iterations of the event loop"
+            await client.close()
+
+
 FAILOVER_ERRORS = {
     "READONLY": b"-READONLY You can't write against a read only replica.\r\n",
     "LOADING": b"-LOADING Redis is loading the dataset in memory\r\n",

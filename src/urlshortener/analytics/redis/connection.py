@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -79,7 +79,8 @@ class ServerConnection:
 
     async def pipeline(self, commands: Sequence[Command]) -> list[Reply | ResponseError]:
         """Send all commands at once and return one reply for each. Errors of commands are returned, not raised."""
-        await self._connection.send_packed_command(self._connection.pack_commands(commands), check_health=False)
+        with _keeping_cancellation():
+            await self._connection.send_packed_command(self._connection.pack_commands(commands), check_health=False)
         replies: list[Reply | ResponseError] = []
         for _ in commands:
             try:
@@ -292,6 +293,21 @@ class RedisClient:
             STATS_FAILOVERS.inc()
             LOG.warning("counts_moved", extra={"generation": self.generation})
         self.run_id = run_id
+
+
+@contextlib.contextmanager
+def _keeping_cancellation() -> Iterator[None]:
+    """Raise CancelledError if the task was cancelled in this block, but the block has ignored the cancellation.
+
+    redis-py sends commands with `asyncio.wait_for`. In Python 3.11, this function ignores a cancellation that arrives
+    just as the command has been sent. A task with a loop would then never end, and its TaskGroup would wait forever.
+    """
+    task = asyncio.current_task()
+    assert task is not None
+    before = task.cancelling()
+    yield
+    if task.cancelling() > before:
+        raise asyncio.CancelledError
 
 
 def make_connection(host: str, port: int, credentials: RedisServer | Sentinels) -> ServerConnection:
