@@ -178,16 +178,28 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
     assert "links_created" in await database.plan(-1)
     await store.count(LinkFilter("example", space=FIRST_SPACE), limit=1_000)
     assert "Seq Scan" not in await database.plan()
+    for selection, index in (
+        (LinkFilter("example", state="active", target="https://other.example/", space=FIRST_SPACE), "links_target"),
+        (LinkFilter("example", state="active", space="other"), "links_space"),
+        (LinkFilter("example", state="active", created_by="ann", space=FIRST_SPACE), "links_creator"),
+        (LinkFilter("example", state="disabled", space=FIRST_SPACE), "links_disabled"),
+    ):
+        assert await store.count(selection) == 0
+        assert index in await database.plan(-1), selection
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-@pytest.mark.parametrize("filters", [{}, {"state": "active"}, {"created_after": NOW}], ids=str)
-async def test_sqlite_counts_a_common_word_with_the_search_text_index(
-    database: RecordingDatabase, filters: dict[str, Any]
-) -> None:
-    selection = LinkFilter("EXAMPLE", space=FIRST_SPACE, **filters)
-    assert await SqlLinkRepository(database).count(selection) == ROWS - ROWS // 10
-    assert "links_search_text" in await database.plan(-1)
+async def test_sqlite_counts_many_matches_with_the_search_text_index(database: RecordingDatabase) -> None:
+    await database.long_transaction(lambda connection: connection.execute(sa.update(links).values(expires_at=NOW)))
+    store = SqlLinkRepository(database, now=lambda: later(1))
+    for selection in (
+        LinkFilter("EXAMPLE"),
+        LinkFilter("example", state="expired"),
+        LinkFilter("example", created_after=NOW),
+        LinkFilter(state="expired"),
+    ):
+        assert await store.count(replace(selection, space=FIRST_SPACE)) == ROWS - ROWS // 10
+        assert "links_search_text" in await database.plan(-1), selection
 
 
 async def test_a_search_is_not_repeated_for_each_link_right_after_an_import(

@@ -664,6 +664,8 @@ async def test_links_are_listed_and_counted_by_filter(
     monkeypatch.setattr("urlshortener.links.sql_selection._SAMPLE_SIZE", 0)  # so every word is searched without index
     assert [link.code for link in (await shop.page(10, selection=selection)).links] == codes.split()
     assert await shop.count(selection) == len(codes.split())
+    monkeypatch.setattr("urlshortener.links.sql_repository._MAX_SORTED", 0)  # so every filter seems to match many links
+    assert await shop.count(selection) == len(codes.split())
 
 
 async def test_old_links_with_an_expired_url_do_not_hide_links_to_the_same_domain(

@@ -28,14 +28,12 @@ from sqlalchemy import (
     case,
     cast,
     collate,
-    false,
     func,
     literal,
     literal_column,
     or_,
     select,
     text,
-    true,
     type_coerce,
 )
 from sqlalchemy.dialects import postgresql
@@ -60,7 +58,7 @@ from urlshortener.database.postgresql_connect import (
     sqlstate,
 )
 from urlshortener.database.postgresql_listen import CHANNEL, NotificationListener
-from urlshortener.database.schema import HAS_TAGS, SEARCHED_LENGTH, UtcTime, links, searched_text
+from urlshortener.database.schema import HAS_TAGS, SEARCHED_LENGTH, UtcTime, links, searched_text, without_index
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
@@ -207,7 +205,7 @@ class PostgresqlDatabase:
         fields = start, rows.c.title, func.nullif(tags, "[]"), rows.c.code
         in_any_case = (func.strpos(func.lower(collate(field, "C")), word.lower()) > 0 for field in fields)
         is_in_target = and_(is_short, target.contains(word, autoescape=True))  # faster than converting the case
-        return _without_index(or_(is_in_target, *in_any_case))
+        return without_index(or_(is_in_target, *in_any_case))
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
         items = func.jsonb_build_array(literal(tag, Text))
@@ -304,12 +302,7 @@ def _in_newest_links(condition: ColumnElement[bool], count: int, before: datetim
     is_listed = and_(links.c.deleted_at.is_(None), links.c.created_at <= end)
     newest = select(links.c.created_at).where(is_listed).order_by(links.c.created_at.desc()).limit(count).subquery()
     start = select(func.min(newest.c.created_at)).scalar_subquery()
-    return and_(is_listed, links.c.created_at >= start, _without_index(condition))
-
-
-def _without_index(condition: ColumnElement[bool]) -> ColumnElement[bool]:
-    """Hide a condition from the planner, which then uses no index for it, and expects half of the rows to match."""
-    return case((condition, true()), else_=false())
+    return and_(is_listed, links.c.created_at >= start, without_index(condition))
 
 
 def _contains(searched: ColumnElement[str], text: str) -> ColumnElement[bool]:

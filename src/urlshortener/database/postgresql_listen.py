@@ -136,7 +136,8 @@ class _Heartbeat:
     async def run_until_lost(self) -> None:
         while not self._terminated.is_set():
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._terminated.wait(), HEARTBEAT_SECONDS)
+                async with asyncio.timeout(HEARTBEAT_SECONDS):
+                    await self._terminated.wait()
                 return
             await self.beat()
 

@@ -169,6 +169,9 @@ _add_state_index("links_disabled", ~links.c.enabled)
 _add_state_index("links_with_end", links.c.expires_at.is_not(None), links.c.expires_at)
 _add_state_index("links_with_start", links.c.starts_at.is_not(None), links.c.starts_at)
 
+HAS_CODE = links.c.code != literal_column("''")
+"""Always true. Queries need this condition to use the SQLite index `links_search_text` (migration 0022)."""
+
 HAS_TAGS = links.c.tags != literal_column("'[]'")
 """Queries need this condition to use the index `links_tags`."""
 
@@ -191,6 +194,11 @@ def searched_text(rows: FromClause) -> ColumnElement[str]:
         .concat(_SPACE)
         .concat(func.substr(rows.c.target, literal_column("1"), literal_column(str(SEARCHED_LENGTH))))
     )
+
+
+def without_index(condition: ColumnElement[bool]) -> ColumnElement[bool]:
+    """Hide a condition from the planner, which then uses no index for it, and expects many rows to match."""
+    return case((condition, true()), else_=false())
 
 
 # The codes of purged links, for analytics-service, which deletes their clicks. Their rows in `links` remain, but all

@@ -144,8 +144,7 @@ class SqliteDatabase:
         return _is_among(_search.c.rowid, _search.c.links_search.match(phrase), newest, before)
 
     def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
-        allows_index = rows.c.code != literal_column("''")  # see migration 0022
-        return and_(allows_index, searched_text(rows).contains(word, autoescape=True))
+        return searched_text(rows).contains(word, autoescape=True)
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
         return _is_among(_tags.c.link, _tags.c.tag == tag, newest, before)

@@ -29,17 +29,17 @@ from urlshortener.links.bulk_change import BulkChange, TagCount
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
-from urlshortener.links.selection import ACTIVE, ALL, CHANGED, CREATED, LinkFilter, LinkPage, PageCursor
+from urlshortener.links.selection import ACTIVE, ALL, CHANGED, CREATED, DELETED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.sql_changes import lock_links, tag_counts_statement, write_links
 from urlshortener.links.sql_history import read_history, record_changes
 from urlshortener.links.sql_selection import (
     IS_NOT_DELETED,
     IS_RESTORABLE,
-    active_count_statement,
     common_text_statement,
     conditions_of,
     count_statement,
     page_statements,
+    scanning_count_statement,
     sorting_statement,
 )
 from urlshortener.links.sql_tags import delete_tag, insert_tag, read_tags
@@ -454,18 +454,29 @@ class SqlLinkRepository:
         return await self.count(selection, _MAX_SORTED) < _MAX_SORTED
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
-        if selection.state == ACTIVE and not selection.is_search and limit is None:
-            statement = active_count_statement(self._database, selection, self._now())
-            ((count,),) = await self._database.read_slowly(partial(_all, statement=statement))
-            return int(count)
         is_common = await self._is_common(selection.text)
         needs_index = (selection.text and not is_common) or selection.tag or selection.domain
+        if limit is None and not needs_index and await self._is_scan_faster(selection):
+            return await self._count_by_scanning(selection)
         for newest in (_NEWEST_MATCHES, None) if needs_index and limit else (None,):
             conditions = conditions_of(self._database, selection, self._now(), newest, is_common_text=is_common)
             (row,) = await self._database.read_slowly(partial(_all, statement=count_statement(conditions, limit)))
             if row[0] == limit:
                 break
         return int(row[0])
+
+    async def _is_scan_faster(self, selection: LinkFilter) -> bool:
+        """Whether to count by checking every link. The filter's text, if it has one, must be common."""
+        if selection.state in (None, ACTIVE):  # neither has an index of its own
+            return bool(selection.text or selection.state)
+        return selection.state != DELETED and not await self._has_few_matches(dataclasses.replace(selection, text=""))
+
+    async def _count_by_scanning(self, selection: LinkFilter) -> int:
+        now, any_state = self._now(), dataclasses.replace(selection, state=None)
+        conditions = conditions_of(self._database, any_state, now, is_common_text=bool(selection.text))
+        statement = scanning_count_statement(conditions, selection.state, now)
+        ((count,),) = await self._database.read_slowly(partial(_all, statement=statement))
+        return int(count)
 
     async def _is_common(self, text: str) -> bool:
         """Whether so many links contain a text that reading them is faster than using the search index."""

@@ -1,6 +1,5 @@
 """Builds the SQL statements that list and count links."""
 
-import dataclasses
 import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -13,19 +12,16 @@ from sqlalchemy import (
     FromClause,
     Select,
     and_,
-    case,
     exists,
-    false,
     func,
     literal,
     or_,
     select,
-    true,
     tuple_,
 )
 
 from urlshortener.database.base import Database, columns_of
-from urlshortener.database.schema import IS_IN_OTHER_SPACE, UtcTime, link_clicks, links
+from urlshortener.database.schema import HAS_CODE, IS_IN_OTHER_SPACE, UtcTime, link_clicks, links, without_index
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET, Link
 from urlshortener.links.selection import (
@@ -99,14 +95,15 @@ def count_statement(conditions: Sequence[ColumnElement[bool]], limit: int | None
     return select(func.count()).select_from(matches.subquery())
 
 
-def active_count_statement(database: Database, selection: LinkFilter, now: datetime) -> Select[Any]:
-    """Count the active links by subtracting the others, which have indexes. This is faster than reading each link."""
+def scanning_count_statement(
+    conditions: Sequence[ColumnElement[bool]], state: str | None, now: datetime
+) -> Select[Any]:
+    """Count the links that meet the conditions and have this state, by checking each one.
 
-    def count(state: str | None) -> ColumnElement[int]:
-        conditions = conditions_of(database, dataclasses.replace(selection, state=state), now)
-        return count_statement(conditions, None).scalar_subquery()
-
-    return select(count(None) - count(DISABLED) - count(EXPIRED) - count(SCHEDULED))
+    If many links have a state, this is faster than the index of the state, which needs a lookup for each link.
+    """
+    has_state = [] if state is None else [without_index(_has_state(state, now))]
+    return count_statement([*conditions, *has_state, HAS_CODE], None)
 
 
 def common_text_statement(database: Database, text: str) -> Select[Any] | None:
@@ -207,6 +204,6 @@ def _has_state(state: str, now: datetime) -> ColumnElement[bool]:
         DISABLED: ~links.c.enabled,
         EXPIRED: and_(links.c.enabled, has_expired),
         SCHEDULED: and_(links.c.enabled, ~has_expired, links.c.starts_at > now),
-        # Without CASE, SQLite would expect few matches, and read all links to sort them by clicks.
-        ACTIVE: case((and_(links.c.enabled, ~has_expired, has_started), true()), else_=false()),
+        # Otherwise, SQLite would expect few matches, and read all links to sort them by clicks.
+        ACTIVE: without_index(and_(links.c.enabled, ~has_expired, has_started)),
     }[state]

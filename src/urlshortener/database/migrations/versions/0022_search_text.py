@@ -1,4 +1,4 @@
-"""Add a SQLite index of each link's searched text and state, for counting the matches of a common word.
+"""Add a SQLite index of each link's searched text and state, for counting with filters that match many links.
 
 Reading this index is faster than reading the links. Its condition `code != ''` is always true. It only keeps SQLite
 from using the index for other queries.
