@@ -49,6 +49,7 @@ from urlshortener.database import migrations
 from urlshortener.database.base import ChangeListener, RowRefused, columns_of
 from urlshortener.database.migrations import MigrationOutcome
 from urlshortener.database.postgresql_connect import (
+    CONNECTION_ERRORS,
     DRIVER_ERRORS,
     Connector,
     Driver,
@@ -458,7 +459,7 @@ class _Pool:
     def _raise_translated(self, error: Exception, driver: Driver, generation: int, is_committing: bool) -> NoReturn:
         """Convert an error of the driver to one of our own, and raise it."""
         state = sqlstate(error)
-        if driver.is_closed() or state in _MOVED or state.startswith("08") or isinstance(error, OSError):
+        if driver.is_closed() or state in _MOVED or state.startswith("08") or isinstance(error, CONNECTION_ERRORS):
             self._drop_generation(generation)
             driver.terminate()
             if is_committing:

@@ -23,7 +23,9 @@ else:
 CONNECT_SECONDS = 0.8  # for each host
 
 # Timeouts are included: TimeoutError (since Python 3.11, also asyncio.TimeoutError) is a subclass of OSError.
-DRIVER_ERRORS = (DBAPIError, OSError, asyncpg.PostgresError, asyncpg.InterfaceError)
+# asyncpg raises InternalClientError if the server has ended the session, but the socket is not closed yet.
+CONNECTION_ERRORS = (OSError, asyncpg.InternalClientError)
+DRIVER_ERRORS = (*CONNECTION_ERRORS, DBAPIError, asyncpg.PostgresError, asyncpg.InterfaceError)
 
 
 class HostRole(Enum):
