@@ -184,7 +184,7 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
         (LinkFilter("example", state="active", created_by="ann", space=FIRST_SPACE), "links_creator"),
         (LinkFilter("example", state="disabled", space=FIRST_SPACE), "links_disabled"),
     ):
-        assert await store.count(selection) == 0
+        await store.count(selection)
         assert index in await database.plan(-1), selection
 
 

@@ -34,7 +34,7 @@ def _logged_events() -> Iterator[tuple[str, ast.expr]]:
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in METHODS:
                 owner = node.func.value
                 if getattr(owner, "id", getattr(owner, "attr", "")) == "LOG":
-                    yield f"{file.name}:{node.lineno}", node.args[0]
+                    yield f"{file.relative_to(ROOT)}:{node.lineno}", node.args[0]
 
 
 def test_every_log_call_uses_a_listed_event_and_every_listed_event_is_used() -> None:
