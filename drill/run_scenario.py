@@ -268,9 +268,10 @@ def _evidence(
     is_audited: bool,
 ) -> Evidence:
     stored_data.wait_for_standbys(cluster)
+    # Not through a proxy, which refuses requests for a few seconds after all replicas were down.
     counts = stored_data.access_counts(NODES[0], 8081, plan.codes(*REDIRECTS))
     breakdowns = stored_data.stored_breakdowns(cluster.redis_master(), requests.followed_codes)
-    breakdowns |= stored_data.read_breakdowns(PROXIES[0], 8081, plan.codes(Stream.PROBE, Stream.HOT))
+    breakdowns |= stored_data.read_breakdowns(NODES[0], 8081, plan.codes(Stream.PROBE, Stream.HOT))
     links, keys = stored_data.links_of(cluster, plan)
     published = _published(cluster) if is_audited else {}
     expected_codes = sum(1 for count in counts.values() if count)
