@@ -13,7 +13,8 @@ from drill.request_log import REDIRECTS, Outcome, Request, RequestLog, Stream
 from drill.visitors import BOTS, CLICKS, DIMENSIONS, visitor_of
 
 # How long a count may be too low. A new Redis master accepts no writes until it has a replica, and Sentinel checks
-# the other servers only every 10 s. Shorter drops are listed in the report.
+# the other servers only every 10 s. Shorter drops are listed in the report. The time during which RabbitMQ is down is
+# not included, because lost counts are restored from the events in its queue.
 _RECOVERY_SECONDS = 30.0
 
 
@@ -41,6 +42,7 @@ class Evidence:
     digests: Mapping[str, str] = field(default_factory=dict)  # node → digest of all data in its Redis
     published: Mapping[str, Set[int]] = field(default_factory=dict)  # epoch → event numbers in the audit queue
     counted: Mapping[str, Set[int]] = field(default_factory=dict)  # epoch → event numbers in the counts
+    broker_outages: Sequence[tuple[int, int]] = ()  # when all RabbitMQ nodes failed, and when they had recovered (ns)
 
 
 def check(evidence: Evidence) -> list[Violation]:
@@ -153,6 +155,11 @@ class CountDrop:
     started_ns: int
     seconds: float  # until it had recovered, or until it was read for the last time
 
+    def seconds_between(self, start_ns: int, end_ns: int) -> float:
+        """How much of the drop was between these times."""
+        ended_ns = self.started_ns + self.seconds * 1e9
+        return max(0.0, min(ended_ns, end_ns) - max(self.started_ns, start_ns)) / 1e9
+
 
 def count_drops(log: RequestLog) -> list[CountDrop]:
     reads: dict[str, list[Request]] = defaultdict(list)
@@ -185,8 +192,9 @@ def _drops(code: str, reads: list[Request]) -> Iterator[CountDrop]:
 def decreasing_counts(evidence: Evidence) -> Iterator[Violation]:
     """Check that decreased counts recover soon. They decrease if Redis loses its latest writes."""
     for drop in count_drops(evidence.log):
-        if drop.seconds > _RECOVERY_SECONDS:
-            detail = f"{drop.code} was {drop.depth} too low for {drop.seconds:.1f} s"
+        outage = sum(drop.seconds_between(start, end) for start, end in evidence.broker_outages)
+        if drop.seconds - outage > _RECOVERY_SECONDS:
+            detail = f"{drop.code} was {drop.depth} too low for {drop.seconds:.1f} s ({outage:.1f} s without RabbitMQ)"
             yield Violation("decreased count", detail, drop.depth, drop.started_ns)
 
 

@@ -165,6 +165,7 @@ def run_scenario(  # noqa: PLR0917
     log(f"{name}: waiting for delivery")
     delivery_seconds, undelivered = _wait_for_delivery(cluster, plan)
     evidence = _evidence(cluster, plan, requests, undelivered, counted_before, is_audited=is_audited)
+    evidence = replace(evidence, broker_outages=_broker_outages(injections))
     fast_share = fast_path.share
     violations = [with_fault(each, injections) for each in (*check(evidence), *_slow_redirects(fast_share))]
     if not violations:
@@ -230,6 +231,10 @@ def _inject(cluster: Cluster, fault: Fault, rng: random.Random) -> Injection:
         time.monotonic_ns(),
         promoted_seconds if promoted_seconds > 0 else None,
     )
+
+
+def _broker_outages(injections: Sequence[Injection]) -> list[tuple[int, int]]:
+    return [(each.started_ns, each.recovered_ns) for each in injections if each.role == "all RabbitMQ"]
 
 
 def with_fault(violation: Violation, injections: Sequence[Injection]) -> Violation:

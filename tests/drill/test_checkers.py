@@ -151,6 +151,16 @@ def test_a_count_that_never_recovers_is_a_violation_after_30_seconds(last: float
     assert violations(evidence(*reads)) == ({"decreased count": 5} if is_violation else {})
 
 
+@pytest.mark.parametrize(
+    ("outage", "is_violation"),
+    [((0, 16), False), ((10, 24), False), ((0, 14), True), ((33, 90), True), ((50, 90), True)],
+)
+def test_a_count_does_not_have_to_recover_while_rabbitmq_is_down(outage: tuple[int, int], is_violation: bool) -> None:
+    reads = [request(Stream.COUNT, HOT, detail=count, at=at) for count, at in (("9", 1), ("4", 2), ("9", 45))]
+    outages = [(outage[0] * 10**9, outage[1] * 10**9)]
+    assert ("decreased count" in violations(evidence(*reads, broker_outages=outages))) is is_violation
+
+
 def test_overlapping_reads_of_a_count_may_return_in_any_order() -> None:
     early = Request(0, Stream.COUNT, HOT, 0, 0, int(3e9), Outcome.OK, "4")
     late = Request(1, Stream.COUNT, HOT, 0, int(1e9), int(2e9), Outcome.OK, "9")
