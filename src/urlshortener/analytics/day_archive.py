@@ -14,6 +14,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.analytics.access_record import DAYS_OPEN, date_of, day_number
 from urlshortener.analytics.day_record import DayClicks, DayRecord, merge, only_quarter_hours, without_quarter_hours
+from urlshortener.analytics.repository import AnalyticsRepository
 from urlshortener.database.base import Database, RowRefused
 from urlshortener.database.schema import link_days, link_months, link_quarter_hours
 from urlshortener.errors import StoreUnavailable
@@ -208,6 +209,18 @@ class DayArchive:
                 return await self._database.read(work)
         except TimeoutError:
             raise StoreUnavailable(Message("Too many requests for analytics at once.")) from None
+
+
+async def read_daily_clicks(
+    repository: AnalyticsRepository, archive: DayArchive, codes: Collection[str], days: range, today: int
+) -> Mapping[str, Mapping[int, DayClicks]]:
+    """Return the clicks on open and archived days, by code and day. Links and days without clicks are left out."""
+    first, last = days.start, days.stop - 1
+    found = {code: dict(by_day) for code, by_day in (await repository.clicks_by_day(codes, first, last)).items()}
+    if may_be_archived(first, today):  # read the archive last, because days are moved from the repository to it
+        for code, archived in (await archive.find_clicks(codes, first, last)).items():
+            found.setdefault(code, {}).update(archived)
+    return found
 
 
 def _find_statement(database: Database, tables: tuple[Table, ...]) -> Executable:

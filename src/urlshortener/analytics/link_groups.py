@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 
 from urlshortener.analytics.access_record import DAYS_OPEN
-from urlshortener.analytics.day_archive import DayArchive, may_be_archived
+from urlshortener.analytics.day_archive import DayArchive, may_be_archived, read_daily_clicks
 from urlshortener.analytics.day_record import (
     BOTS,
     CLICKS,
@@ -85,18 +85,6 @@ class LinkGroups:
                 sums.by_day.update(await add_up(group.codes, range(step[0], step[-1] + 1), today, detail))
         return {day: sums.by_day[day].record for day in days}
 
-    async def clicks_by_link(
-        self, codes: Collection[str], days: range, today: int
-    ) -> Mapping[str, Mapping[int, DayClicks]]:
-        """Return the current clicks of each link by code and day. Links and days without clicks are left out."""
-        first, last = days.start, days.stop - 1
-        recent = await self._repository.clicks_by_day(codes, first, last)
-        found = {code: dict(by_day) for code, by_day in recent.items()}
-        if may_be_archived(first, today):  # read the archive last, because days are moved from the repository to it
-            for code, archived in (await self._archive.find_clicks(codes, first, last)).items():
-                found.setdefault(code, {}).update(archived)
-        return found
-
     def _sums_of(self, group: LinkGroup) -> _Sums:
         sums = self._groups.setdefault(group, _Sums())
         self._groups.move_to_end(group)
@@ -113,7 +101,7 @@ class LinkGroups:
 
     async def _add_up_totals(self, codes: Sequence[str], days: range, today: int, detail: Detail) -> Mapping[int, _Sum]:
         read_at = self._clock()
-        links = (await self.clicks_by_link(codes, days, today)).values()
+        links = (await read_daily_clicks(self._repository, self._archive, codes, days, today)).values()
         return {day: _Sum(_totals([link[day] for link in links if day in link]), detail, read_at) for day in days}
 
     async def _add_up_records(

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta, tzinfo
 
 from urlshortener.analytics.access_record import date_of, day_number, day_of, quarter_hours_between
-from urlshortener.analytics.day_archive import DayArchive, Retention, may_be_archived, next_month
+from urlshortener.analytics.day_archive import DayArchive, Retention, may_be_archived, next_month, read_daily_clicks
 from urlshortener.analytics.day_record import (
     ALL_LINKS,
     BOTS,
@@ -56,6 +56,11 @@ class Period:
 
     start: date
     end: date
+
+    @property
+    def day_numbers(self) -> range:
+        """The days, counted from 1970."""
+        return range(day_number(self.start), day_number(self.end))
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,14 +196,9 @@ class AnalyticsService:
         were counted by versions without day records are not included.
         """
         start = max(self.today - (days - 1) * _DAY, self._retention.first_single_day(self.today))
-        first, last = day_number(start), day_number(self.today)
-        found = await self._clicks_by_day(codes, first, last)
-        return {code: [days.get(day, NO_CLICKS) for day in range(first, last + 1)] for code, days in found.items()}
-
-    async def _clicks_by_day(
-        self, codes: Collection[str], first: int, last: int
-    ) -> Mapping[str, Mapping[int, DayClicks]]:
-        return await self._groups.clicks_by_link(codes, range(first, last + 1), day_number(self.today))
+        numbers = Period(start, self.today + _DAY).day_numbers
+        found = await read_daily_clicks(self._repository, self._archive, codes, numbers, day_number(self.today))
+        return {code: [by_day.get(day, NO_CLICKS) for day in numbers] for code, by_day in found.items()}
 
     # ---- periods
 
@@ -271,7 +271,8 @@ class AnalyticsService:
             stats = await self.period_stats_of(codes, period)
             clicks = {code: each.access_count - each.bots for code, each in stats.items()}
         else:  # without merged months, two queries are enough
-            found = await self._clicks_by_day(codes, day_number(period.start), day_number(period.end) - 1)
+            today = day_number(self.today)
+            found = await read_daily_clicks(self._repository, self._archive, codes, period.day_numbers, today)
             clicks = {code: sum(day.clicks - day.bots for day in found.get(code, {}).values()) for code in codes}
         return {code: count for code, count in Counter(clicks).most_common() if count}
 
@@ -342,15 +343,14 @@ class AnalyticsService:
         clicks = Counter[int]()
         for day, record in await self._records(code, period):
             clicks[day] += record.get(key, 0)
-        days = range(day_number(period.start), day_number(period.end))
         buckets = make_buckets("day", *self._times(period), self.zone)
-        return [(start, clicks[day]) for start, day in zip(buckets.starts, days, strict=False)]
+        return [(start, clicks[day]) for start, day in zip(buckets.starts, period.day_numbers, strict=False)]
 
     async def _records(self, code: str | LinkGroup, period: Period) -> Sequence[tuple[int, DayRecord]]:
         """Return (day, record) pairs. A day may occur twice. A merged month is listed as its first day."""
         if isinstance(code, LinkGroup):
-            days = range(day_number(period.start), day_number(period.end))
-            return list((await self._groups.days(code, days, day_number(self.today), Detail.VALUES)).items())
+            sums = await self._groups.days(code, period.day_numbers, day_number(self.today), Detail.VALUES)
+            return list(sums.items())
         return (await self._records_of([code], period))[code]
 
     async def _records_of(
@@ -360,7 +360,8 @@ class AnalyticsService:
         first, last = day_number(period.start), day_number(period.end) - 1
         open_days = await asyncio.gather(*(self._repository.days(code, first, last) for code in codes))
         archived: Mapping[str, Sequence[tuple[int, DayRecord]]] = {}
-        if self._may_be_archived(first):  # read the archive last, because days are moved from the repository to it
+        # Read the archive last, because days are moved from the repository to it.
+        if may_be_archived(first, day_number(self.today)):
             archived = await self._archive.find(codes, first, last)
         quarter_hours = quarter_hours_between(*self._times(period))
         earlier = await asyncio.gather(*(self._repository.earlier_quarter_hours(code, quarter_hours) for code in codes))
@@ -376,9 +377,6 @@ class AnalyticsService:
         for quarter_hour, count in quarter_hours.items():
             clicks[day_of(quarter_hour, self.zone)] += count
         return ((day, {CLICKS: count}) for day, count in clicks.items())
-
-    def _may_be_archived(self, day: int) -> bool:
-        return may_be_archived(day, day_number(self.today))
 
     @property
     def today(self) -> date:
@@ -475,7 +473,8 @@ class AnalyticsService:
     async def _single_days(self, code: str, first: int, last: int) -> Mapping[int, DayRecord]:
         """Return the records of a link by day, with quarter-hours."""
         days = dict(await self._repository.days(code, first, last))
-        if self._may_be_archived(first):  # read the archive last, because days are moved from the repository to it
+        # Read the archive last, because days are moved from the repository to it.
+        if may_be_archived(first, day_number(self.today)):
             days |= dict((await self._archive.find_quarter_hours([code], first, last)).get(code, []))
         return days
 
