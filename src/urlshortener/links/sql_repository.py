@@ -456,7 +456,7 @@ class SqlLinkRepository:
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
         is_common = await self._is_common(selection.text)
         needs_index = (selection.text and not is_common) or selection.tag or selection.domain
-        if limit is None and not needs_index and await self._is_scan_faster(selection):
+        if limit is None and not needs_index and await self._needs_scan(selection):
             return await self._count_by_scanning(selection)
         for newest in (_NEWEST_MATCHES, None) if needs_index and limit else (None,):
             conditions = conditions_of(self._database, selection, self._now(), newest, is_common_text=is_common)
@@ -465,11 +465,15 @@ class SqlLinkRepository:
                 break
         return int(row[0])
 
-    async def _is_scan_faster(self, selection: LinkFilter) -> bool:
-        """Whether to count by checking every link. The filter's text, if it has one, must be common."""
-        if selection.state in (None, ACTIVE):  # neither has an index of its own
-            return bool(selection.text or selection.state)
-        return selection.state != DELETED and not await self._has_few_matches(dataclasses.replace(selection, text=""))
+    async def _needs_scan(self, selection: LinkFilter) -> bool:
+        """Whether an exact count should check every link. If the filter has a text, this must be a common one."""
+        if selection.state is None:
+            return bool(selection.text)
+        if selection.state == ACTIVE:  # this state has no index
+            return True
+        if selection.state == DELETED:  # the index that a scan reads has no deleted links
+            return False
+        return not await self._has_few_matches(dataclasses.replace(selection, text=""))
 
     async def _count_by_scanning(self, selection: LinkFilter) -> int:
         now, any_state = self._now(), dataclasses.replace(selection, state=None)
