@@ -156,7 +156,7 @@ class ChangePages:
             view = ListView(tag=view.tag)
         if "total" not in form:
             count = await self._links.count_changes(principal, view.selection, change, own_hosts)
-            return _confirmation(view, form, count)
+            return await _confirmation(view, form, count)
         after = parse_cursor(form["cursor"]) if "cursor" in form else None
         changed = await self._links.change_many(principal, view.selection, change, own_hosts, after)
         count = _number(form.get("count", "0")) + changed.count
@@ -165,7 +165,7 @@ class ChangePages:
                 view = ListView(tag=form["tag"] if form["action"] == "rename_tag" else "")
             return _finished(view, form["action"], count)
         total = max(_number(form["total"]), count)
-        return _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
+        return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
 
     def _view(self, request: Request) -> ListView:
         return ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request))
@@ -199,22 +199,24 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
     return changes[action]
 
 
-def _confirmation(view: ListView, form: Mapping[str, str], total: int) -> Response:
+async def _confirmation(view: ListView, form: Mapping[str, str], total: int) -> Response:
     """Ask whether to change all these links."""
-    return _step("confirm_change.html", view, form, total, {})
+    return await _step("confirm_change.html", view, form, total, {})
 
 
-def _progress(view: ListView, form: Mapping[str, str], *, total: int, count: int, cursor: str) -> Response:
+async def _progress(view: ListView, form: Mapping[str, str], *, total: int, count: int, cursor: str) -> Response:
     """Show how many links are changed. With JavaScript, the page submits its form at once to continue."""
-    return _step("change_progress.html", view, form, total, {"count": str(count), "cursor": cursor})
+    return await _step("change_progress.html", view, form, total, {"count": str(count), "cursor": cursor})
 
 
-def _step(template: str, view: ListView, form: Mapping[str, str], total: int, state: Mapping[str, str]) -> Response:
+async def _step(
+    template: str, view: ListView, form: Mapping[str, str], total: int, state: Mapping[str, str]
+) -> Response:
     """Show a page whose form contains the fields for the next step."""
     fields = {name: form.get(name, "") for name in ("action", "tag", "end", "expired_url", "zone")}
     title = translate(_ACTIONS[form["action"]][0], links=count_links(total), **fields | {"end": _day(fields["end"])})
     fields |= {"all": "yes", "total": str(total), **state}
-    response = render(template, title=title, fields=fields, total=total, view=view, states=STATES)
+    response = await render(template, title=title, fields=fields, total=total, view=view, states=STATES)
     response.headers["HX-Push-Url"] = "false"  # the URL of the list remains
     return response
 

@@ -100,7 +100,7 @@ class GroupPages:
         )
         if is_partial(request):
             return refresh(request, part)
-        return render(
+        return await render(
             "group.html",
             clicks=part,
             view=view,

@@ -24,7 +24,7 @@ class HealthPage:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show all findings, problems first."""
         findings = await self._find()
-        return render(
+        return await render(
             "health.html", findings={level.name: [f for f in findings if f.level is level] for level in Level}
         )
 

@@ -21,7 +21,7 @@ from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.import_table import ADVICE, CHOICES, COLUMNS, PART_ROWS, LinkTable
 from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
-from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render, render_in_steps
+from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
 from urlshortener.web.public_url import PublicUrl
 
@@ -85,7 +85,7 @@ class ImportPages:
 
     async def show_form(self, request: Request, principal: Principal) -> Response:
         """Show the form for a table."""
-        return _form()
+        return await _form()
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Check a new table and show it, or create the links of a table that was checked."""
@@ -94,18 +94,18 @@ class ImportPages:
         except BodyTooLarge:
             if is_scripted(request):
                 raise BodyTooLarge(_TOO_LARGE) from None
-            return _form(error=_TOO_LARGE)
+            return await _form(error=_TOO_LARGE)
         texts = {name: content for name, content in fields if name not in COLUMNS}
         if "id" in texts:
             return await self._submit_checked(request, principal, fields, texts)
         content = texts.get("file") or texts.get("table", b"")
         if len(content) > _MAX_TABLE_BYTES:
-            return _form(error=_TOO_LARGE)
+            return await _form(error=_TOO_LARGE)
         try:
             table = await asyncio.to_thread(LinkTable.read, content)
             errors = await self._check(request, principal, table)
         except InvalidRequest as error:
-            return _form(_decode(texts.get("table", b"")), error.message)
+            return await _form(_decode(texts.get("table", b"")), error.message)
         return await _table_page(table, _Import(), errors)
 
     async def show_links(self, request: Request, principal: Principal) -> Response:
@@ -121,7 +121,7 @@ class ImportPages:
             links = await self._links.find_created(principal, state.table_prefix, links_to_load(request))
             return await show_qr_codes(request, links, origin, request.url.path, total=min(total, MAX_QR_CODES))
         can_copy_all = total <= PART_ROWS
-        return await render_in_steps(
+        return await render(
             "imported.html",
             links=await self._links.find_created(principal, state.table_prefix, total if can_copy_all else _SHOWN_ROWS),
             total=total,
@@ -148,7 +148,7 @@ class ImportPages:
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
         state = _Import.parse(_decode(texts["id"]))
         if "back" in texts:
-            return await asyncio.to_thread(lambda: _form(table.text))
+            return await _form(await asyncio.to_thread(lambda: table.text))
         if "check" in texts:
             return await _table_page(table, state, await self._check(request, principal, table))
         only_valid = "valid" in texts
@@ -227,8 +227,8 @@ async def _read_rows(request: Request, table: LinkTable) -> tuple[dict[int, NewL
     return links, {position: row for position, row in rows.items() if isinstance(row, InvalidRequest)}
 
 
-def _form(text: str = "", error: str = "") -> Response:
-    return render("import.html", text=text, error=error, max_bytes=_MAX_TABLE_BYTES, advice=ADVICE)
+async def _form(text: str = "", error: str = "") -> Response:
+    return await render("import.html", text=text, error=error, max_bytes=_MAX_TABLE_BYTES, advice=ADVICE)
 
 
 async def _progress_page(
@@ -236,16 +236,14 @@ async def _progress_page(
 ) -> Response:
     """Show the progress, with a form that the browser submits to create the next part."""
     delay = problem.retry_after_seconds if isinstance(problem, TooManyRequests) else _RETRY_SECONDS if problem else 0
-    return await asyncio.to_thread(
-        lambda: render(
-            "import_progress.html",
-            state=state,
-            total=state.done + len(state.pending_rows(table)),
-            rest=table.pack(),
-            only_valid=only_valid,
-            problem=problem and problem.message,
-            delay_seconds=delay,
-        )
+    return await render(
+        "import_progress.html",
+        state=state,
+        total=state.done + len(await asyncio.to_thread(state.pending_rows, table)),
+        rest=await asyncio.to_thread(table.pack),
+        only_valid=only_valid,
+        problem=problem and problem.message,
+        delay_seconds=delay,
     )
 
 
@@ -259,20 +257,17 @@ async def _table_page(
     """Show the first part of a table. `created` is the import that has created the links of other rows, if any."""
     messages = {position: _messages(error, table.columns) for position, error in sorted(errors.items())}
     created = created or (state if state.done else None)
-    # Rendering 1,000 rows in the event loop would delay redirects.
-    return await asyncio.to_thread(
-        lambda: render(
-            "import_table.html",
-            table=table.first_part(),
-            rest=table.pack(PART_ROWS) if len(table.rows) > PART_ROWS else "",
-            state=state,
-            errors=messages,
-            count=sum(any(row) for row in table.rows),
-            shown=_SHOWN_ROWS,
-            labels=CHOICES,
-            problem=problem,
-            created_url=created and f"{IMPORT}/{created}",
-        )
+    return await render(
+        "import_table.html",
+        table=table.first_part(),
+        rest=await asyncio.to_thread(table.pack, PART_ROWS) if len(table.rows) > PART_ROWS else "",
+        state=state,
+        errors=messages,
+        count=await asyncio.to_thread(sum, map(any, table.rows)),
+        shown=_SHOWN_ROWS,
+        labels=CHOICES,
+        problem=problem,
+        created_url=created and f"{IMPORT}/{created}",
     )
 
 

@@ -61,7 +61,7 @@ class KeyPages:
         example: str = "",
         error: InvalidRequest | None = None,
     ) -> Response:
-        return render(
+        return await render(
             "keys.html",
             form={"name": "", "end": "", "role": Role.EDITOR, **form},
             errors=error_messages(error),

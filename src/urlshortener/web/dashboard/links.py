@@ -49,7 +49,7 @@ from urlshortener.web.dashboard.render import (
     page_start,
     reader_zone,
     redirect,
-    render_in_steps,
+    render,
 )
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, Campaigns
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
@@ -193,7 +193,7 @@ class LinkPages:
             read_counts(self._analytics, [link.code for link in page.links], view.days),
         )
         has_form = principal.has(Role.EDITOR) and not is_partial(request)
-        response = await render_in_steps(
+        response = await render(
             "links.html",
             form={**dict.fromkeys(NEW_LINK_FIELDS, ""), **form},
             errors=error_messages(error),
@@ -273,7 +273,7 @@ class LinkPages:
         )
         if is_partial(request):
             return refresh(request, part)
-        return await render_in_steps(
+        return await render(
             "link.html",
             link=link,
             form={**dict.fromkeys(settings_form(link, zone), ""), **form},

@@ -70,7 +70,7 @@ class LivePage:
         await asyncio.shield(self._reading)
         recent = self._by_second(loop_time)
         highest = max(recent)
-        return render(
+        return await render(
             "live.html",
             counts=self._counts,
             systems=self._by_name(self._explainer.states()),
@@ -81,13 +81,13 @@ class LivePage:
             zone=reader_zone(request),
         )
 
-    def show_systems(self) -> Response:
+    async def show_systems(self) -> Response:
         """Show the page while sessions cannot be checked, because the links database is down.
 
         It contains only the states of the systems, which /ready also shows to everybody.
         """
         states = {**self._explainer.states(), "links": "unavailable"}
-        return render("live.html", counts=None, path=None, systems=self._by_name(states))
+        return await render("live.html", counts=None, path=None, systems=self._by_name(states))
 
     def _by_name(self, states: Mapping[str, str]) -> Mapping[str, str]:
         return {name: states[key] for key, name in self._systems.items() if key in states}

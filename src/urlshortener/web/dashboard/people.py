@@ -70,7 +70,7 @@ class PeoplePages:
         error: InvalidRequest | None = None,
         saved: str = "",  # the id of a person whose role has been changed
     ) -> Response:
-        return render(
+        return await render(
             "people.html",
             form={"email": "", "role": Role.EDITOR, **form},
             errors=error_messages(error),

@@ -14,7 +14,7 @@ from starlette.responses import Response
 from urlshortener.errors import InvalidParameter
 from urlshortener.links.link import Link
 from urlshortener.messages import Message
-from urlshortener.web.dashboard.render import page_start, render_in_steps
+from urlshortener.web.dashboard.render import page_start, render
 from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 
 MAX_QR_CODES = 1_000
@@ -65,7 +65,7 @@ async def qr_codes_page(
     end = start + len(links)
     address = f"{request.url.path}?{request.url.remove_query_params(['start', 'cursor', 'all']).query}"
     has_next = cursor is not None and end < MAX_QR_CODES
-    return await render_in_steps(
+    return await render(
         "qr_codes.html",
         links=links,
         inline_qr_code=inline_qr_code,

@@ -5,7 +5,6 @@ import gzip
 import hashlib
 import re
 import time
-from collections.abc import Mapping
 from contextvars import ContextVar
 from datetime import UTC, tzinfo
 from functools import cache
@@ -101,14 +100,9 @@ def load_dashboard(language: str) -> None:
         _TEMPLATES.get_template(name)
 
 
-def render(template: str, *, status: int = 200, **values: Any) -> Response:
+async def render(template: str, *, status: int = 200, **values: Any) -> Response:
     """Render a page. After an error, a form is shown again with status 200, because browsers log error statuses."""
-    return html_response(_TEMPLATES.get_template(template).render(_with_request_context(values)), status)
-
-
-async def render_in_steps(template: str, **values: Any) -> Response:
-    """Render a page that takes several milliseconds. Redirects are answered in between."""
-    return html_response(await render_text(template, **values))
+    return html_response(await render_text(template, **values), status)
 
 
 def html_response(content: str, status: int = 200) -> Response:
@@ -121,17 +115,14 @@ async def render_text(template: str, **values: Any) -> str:
 
     A thread would delay redirects for longer, because it keeps Python's global lock (GIL) for 5 ms at a time.
     """
+    values |= {"principal": PRINCIPAL.get(), "assumed_origin": ASSUMED_ORIGIN.get()}
     pieces, pause_at = [], time.monotonic() + _STEP_SECONDS
-    for piece in _TEMPLATES.get_template(template).generate(_with_request_context(values)):
+    for piece in _TEMPLATES.get_template(template).generate(values):
         pieces.append(piece)
         if time.monotonic() >= pause_at:
             await asyncio.sleep(0)
             pause_at = time.monotonic() + _STEP_SECONDS
     return "".join(pieces)
-
-
-def _with_request_context(values: Mapping[str, Any]) -> Mapping[str, Any]:
-    return {**values, "principal": PRINCIPAL.get(), "assumed_origin": ASSUMED_ORIGIN.get()}
 
 
 def redirect(url: str) -> Response:

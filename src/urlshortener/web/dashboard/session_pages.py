@@ -23,7 +23,7 @@ class SessionPages:
         """Show the sessions of the principal."""
         sessions = await self._sessions.list(principal, self._sign_in.token(request))
         shown = [(session, read_user_agent(session.user_agent)) for session in sessions]
-        return render("sessions.html", sessions=shown, zone=reader_zone(request))
+        return await render("sessions.html", sessions=shown, zone=reader_zone(request))
 
     async def end(self, request: Request, principal: Principal) -> Response:
         """End a session."""

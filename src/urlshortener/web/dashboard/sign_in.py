@@ -69,7 +69,7 @@ class SignIn:
         method: str = "GET",
         role: Role = Role.VIEWER,
         *,
-        during_outage: Callable[[], Response] | None = None,
+        during_outage: Callable[[], Awaitable[Response]] | None = None,
     ) -> Route:
         """A route whose handler is only called for people who have signed in and have this role or a higher one.
 
@@ -82,7 +82,7 @@ class SignIn:
             except Unavailable:
                 if during_outage is None:
                     raise
-                return during_outage()
+                return await during_outage()
             if principal is None:
                 return _to_sign_in(request)
             if method != "GET":
@@ -122,7 +122,7 @@ class SignIn:
             has_passwords = await self._people.has_passwords()
         except Unavailable:
             has_passwords = True
-        return render(
+        return await render(
             "sign_in.html",
             status=status,
             next=_page_after(next_page),
@@ -180,7 +180,9 @@ class SignIn:
         email = await self._people.find_invited(token)
         if email is None:
             return await self._form_page(HOME, _INVALID_INVITATION, 410)
-        return render("invitation.html", email=email, min_length=MIN_PASSWORD_LENGTH, errors=error_messages(error))
+        return await render(
+            "invitation.html", email=email, min_length=MIN_PASSWORD_LENGTH, errors=error_messages(error)
+        )
 
     async def _use_link(self, request: Request) -> Response:
         if request.method == "HEAD" or is_speculative(request.scope):  # must not use up the link
