@@ -20,6 +20,7 @@ PAGES = (
     "/tags/sale",
     "/clicks",
     "/qr-codes",
+    "/qr-codes?tag=poster",
     "/live",
     "/import",
     "/people",
@@ -46,7 +47,7 @@ def create_full_list(system: System) -> list[str]:
             f"https://example.com/{noise(500).hex()}",
             code=f"link-{number}",
             title=noise(32).hex(),
-            tags=["sale", *(noise(10).hex() for _ in range(9))],
+            tags=["sale", "poster" if number else "flyer", *(noise(10).hex() for _ in range(8))],
         )
         for number in range(41)
     ]
@@ -80,6 +81,7 @@ def bytes_of_first_visit(page: Page, url: str) -> int:
     page.get_by_role("link").click()
     page.wait_for_url(url)
     expect(page.get_by_role("heading", level=1)).to_be_visible()
+    page.wait_for_load_state("networkidle")  # some pages load more content by themselves
     network.detach()
     return sum(sizes)
 
@@ -110,8 +112,18 @@ def test_more_qr_codes_are_loaded_on_request(chromium: Browser, system: System) 
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/qr-codes")
         shown = page.locator("#qr-codes > li .unbroken")
-        expect(shown).to_have_count(40)
+        expect(shown).to_have_count(20)
         create_link(system)  # must not shift the following pages
         page.get_by_role("button", name="Show all QR codes").click()
         expect(shown).to_have_text(codes[::-1])
         expect(page.get_by_role("progressbar")).to_have_count(0)
+
+
+def test_up_to_40_qr_codes_are_loaded_without_a_click(chromium: Browser, system: System) -> None:
+    codes = [create_link(system) for _ in range(40)]
+    with chromium.new_context(timezone_id="UTC") as context:
+        page = context.new_page()
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/qr-codes")
+        expect(page.locator("#qr-codes > li .unbroken")).to_have_text(codes[::-1])
+        expect(page.get_by_text("are shown and printed")).to_have_count(0)

@@ -210,7 +210,7 @@ async def test_a_long_table_is_shown_in_part_and_created_completely(browser: htt
     sheets = [(await browser.get(f"{address}?qr")).text]
     while found := re.search('href="([^"]*)">Next page', sheets[-1]):
         sheets.append((await browser.get(html.unescape(found[1]))).text)
-    assert [sheet.count("QR code of") for sheet in sheets] == [40, 40, 23]
+    assert [sheet.count("QR code of") for sheet in sheets] == [20, 20, 20, 20, 20, 3]
     assert len(set(re.findall('QR code of [^"]*', "".join(sheets)))) == 103
 
 
@@ -258,10 +258,10 @@ async def test_the_result_of_a_long_table_loads_only_the_links_that_it_shows(
     monkeypatch.setattr(LinkService, "find_created", find_and_count)
     assert "130 links created" in text_of(await browser.get(address))
     first, last = [await browser.get(f"{address}?qr&start={start}") for start in (0, 120)]
-    assert loaded == [100, 40, 130]
+    assert loaded == [100, 20, 130]
     assert "130 QR codes" in text_of(first)
     assert [(page.text.count('role="img"'), "Next page" in page.text) for page in (first, last)] == [
-        (40, True),
+        (20, True),
         (10, False),
     ]
 

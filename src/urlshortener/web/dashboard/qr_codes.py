@@ -18,7 +18,8 @@ from urlshortener.web.dashboard.render import page_start, render
 from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 
 MAX_QR_CODES = 1_000
-QR_CODES_ON_A_PAGE = 40
+QR_CODES_ON_A_PAGE = 20  # each takes about a millisecond to compute
+_MAX_LOADED_AUTOMATICALLY = 40  # more would exceed the size limit of a page
 _STYLE = QrCodeStyle(size=1024)
 _STYLES = TypeAdapter(QrCodeStyle)
 _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")
@@ -59,7 +60,8 @@ async def qr_codes_page(
 ) -> Response:
     """Return a page with these links. `cursor` is passed to the next page; it is None if this is the last one.
 
-    If the query contains `all`, the browser loads the following pages and appends them.
+    If the query contains `all`, the browser loads the following pages and appends them. If there are only a few QR
+    codes, it requests this by itself.
     """
     start = page_start(request, "start")
     end = start + len(links)
@@ -74,6 +76,7 @@ async def qr_codes_page(
         total=total,
         next_url=f"{address}&{urlencode({'start': end, 'cursor': cursor})}" if has_next else "",
         loads_all="all" in request.query_params,
+        has_few=total <= _MAX_LOADED_AUTOMATICALLY,
         origin=origin,
         back_url=back_url,
         address=address,

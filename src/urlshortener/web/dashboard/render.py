@@ -74,13 +74,14 @@ def with_compression(route: Route) -> Route:
     Automatic updates of a page are not compressed. They appear to come from our own site, but use the URL of the page,
     which another site may have chosen (see web/compression.py).
     """
+    # These are always compressed. Even without compression, their size shows whether a search has results.
+    always_fully = route.path in (HOME, QR_CODES)
 
     async def endpoint(request: Request) -> Response:
         response: Response = await route.endpoint(request)
-        if is_partial(request):
+        if is_partial(request) and not always_fully:
             return response
-        # Even without compression, the size of these pages shows whether a search has results.
-        return await compress_page(request, response, always_fully=route.path in (HOME, QR_CODES))
+        return await compress_page(request, response, always_fully=always_fully)
 
     return Route(route.path, endpoint, methods=route.methods)
 
@@ -152,6 +153,11 @@ def reader_zone(request: Request) -> tzinfo:
         return parse_zone(request.cookies.get("timezone", "UTC"))
     except InvalidParameter:
         return UTC
+
+
+def has_run_script(request: Request) -> bool:
+    """Whether the browser has run script.js on an earlier page."""
+    return "timezone" in request.cookies
 
 
 def count_links(count: int) -> str:
