@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from bench.harness import cores, links, traffic
 from bench.harness.day_records import QUARTER_HOURS, RECORD, TOP, as_json
 from bench.harness.page_views import PAGES_PER_SECOND, REDIRECTS_PER_SECOND, compare_redirects
-from bench.harness.response_times import p95_ms, response_ms, signed_in
+from bench.harness.response_times import p95_ms, signed_in
 from bench.harness.results import Goal
 from bench.harness.run import Run
 from bench.harness.services import Service
@@ -20,14 +20,16 @@ from urlshortener.analytics.sqlite.schema import open_file
 TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
     "A quarter of the links have clicks, and there are 256 tags with about 240 links each. The newest links and those "
-    "with the requested tag were followed on 50 past days. The sums of a tag stay in memory after its first view. "
+    "with the requested tags were followed on 50 past days. In the first view of such a tag, a browser requests the "
+    "clicks after the page; without scripts, the page waits for them. Their sums then stay in memory. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
     "a second. With SQLite, one process on one core does everything. With PostgreSQL, analytics-service serves the "
     "pages from another core than that of the redirects."
 )
 
 _LINKS = 1_000_000
-_TAG = "campaign-00"
+_TAGS = [f"campaign-{number:02x}" for number in range(20)]
+_TAG = _TAGS[0]
 _FAST_MS, _SLOW_MS = 50, 1_000
 _REQUESTS = {_FAST_MS: 40, _SLOW_MS: 20}
 _FILTERS = {
@@ -79,10 +81,20 @@ def measure(run: Run) -> None:
 def _measure_all(run: Run, database: str, api: Service, pages: Service, count: int) -> None:
     for queries, limit in ((_FILTERS, _FAST_MS), (_ORDERS_AND_TOTALS, _SLOW_MS)):
         _measure(run, f"{database}, API", api, {name: f"/api/v1/urls?{q}" for name, q in queries.items()}, limit)
-    with signed_in(pages.urls[0]) as client:
-        response_ms(client, "/ui/clicks")  # loads the templates
-        run.figure(f"{database}, page: clicks of a tag, first view", "ms", [response_ms(client, f"/ui/tags/{_TAG}")])
     _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)
+    _measure_first_views(run, database, pages)
+
+
+def _measure_first_views(run: Run, database: str, service: Service) -> None:
+    paths = [f"/ui/tags/{tag}" for tag in _TAGS[1:]]
+    with signed_in(service.urls[0]) as client:
+        client.cookies["timezone"] = "UTC"  # as script.js does
+        page = p95_ms(client, paths)
+        client.headers["HX-Request"] = "true"
+        clicks = p95_ms(client, paths)
+    goal = Goal(_FAST_MS, less_is_better=True)
+    run.figure(f"{database}, first view of a tag: the page", "ms, p95", [page], goal=goal, scales=False)
+    run.figure(f"{database}, first view of a tag: the clicks", "ms, p95", [clicks])
 
 
 def _pages(count: int) -> Mapping[str, str]:
@@ -129,7 +141,7 @@ def _tags_and_clicks() -> list[str]:
     days = ", ".join(f"({day})" for day in range(today - 59, today - 9))
     followed = (
         "SELECT code FROM (SELECT code FROM links WHERE deleted_at IS NULL ORDER BY created_at DESC LIMIT 100) newest "
-        f"UNION SELECT code FROM links WHERE code < '001' UNION SELECT '{ALL_LINKS}'"
+        f"UNION SELECT code FROM links WHERE code < '0{len(_TAGS):02x}' UNION SELECT '{ALL_LINKS}'"
     )
     records = (
         ("link_days", followed, RECORD),

@@ -3,7 +3,7 @@
 import time
 
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Browser, Page, Route, expect
 
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
@@ -75,6 +75,24 @@ def test_a_person_follows_a_campaign_without_javascript(chromium: Browser, syste
         open_clicks(page, system, "/ui/tags/town%20fair?period=today", 1)
         page.get_by_role("table", name="Most clicked links").get_by_role("link", name="Poster").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Poster")
+
+
+def test_the_clicks_of_a_large_tag_are_loaded_after_its_page(chromium: Browser, system: System) -> None:
+    codes = [create_link(system, tags=["catalogue"]) for _ in range(41)]
+    click(system, codes[0])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        open_clicks(page, system, f"/ui/links/{codes[0]}", 1)
+        held: list[Route] = []
+        page.route("**/ui/tags/catalogue?period=30d", lambda route: held.append(route))  # noqa: PLW0108
+        page.goto(pages_of(system) + "/ui/tags/catalogue")
+        page.get_by_label("Update the numbers").uncheck()  # otherwise, a refresh would load the clicks too
+        expect(page.get_by_text("Adding up the clicks on 41 links")).to_be_visible()
+        found = Axe().run(page)
+        assert found.violations_count == 0, found.generate_report()
+        held[0].continue_()
+        expect(clicks_by_people(page)).to_have_text("1")
+        expect(page.get_by_role("progressbar")).to_have_count(0)
 
 
 def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system: System) -> None:

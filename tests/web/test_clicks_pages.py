@@ -103,6 +103,25 @@ async def test_a_page_says_if_a_tag_has_too_many_links(
     assert "2 links Only the 1 links with the most clicks are included" in page
 
 
+@pytest.mark.parametrize(
+    ("cookies", "query", "loads_later"),
+    [
+        ({"timezone": "UTC"}, "period=today", True),
+        ({}, "period=today", False),
+        ({"timezone": "UTC"}, "from=2026-11-23&to=2026-11-23", False),
+    ],
+)
+async def test_only_a_browser_with_scripts_loads_the_clicks_of_a_large_tag_later_and_only_once(
+    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, cookies: dict[str, str], query: str, loads_later: bool
+) -> None:
+    monkeypatch.setattr(group_pages, "_MANY_LINKS", 1)
+    campaign.cookies.update(cookies)
+    first, second = [await campaign.get(f"/ui/tags/spring%20sale?{query}") for _ in range(2)]
+    assert ("Adding up the clicks on 2 links" in text_of(first)) is loads_later
+    assert ("Clicks by people" in text_of(first)) is not loads_later
+    assert figures(second)["Clicks by people"] == "3"
+
+
 @pytest.mark.parametrize("path", ["/ui/links/cat", "/ui/tags/spring%20sale", "/ui/clicks"])
 async def test_a_refresh_sends_the_clicks_only_if_they_have_changed(
     campaign: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str

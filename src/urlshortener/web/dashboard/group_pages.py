@@ -20,11 +20,12 @@ from urlshortener.web.dashboard import ALL_CLICKS
 from urlshortener.web.dashboard.clicks import PERIODS, Clicks, ClicksReader, View
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.list_view import ListView
-from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
+from urlshortener.web.dashboard.render import has_run_script, is_partial, reader_zone, render, render_text, tag_url
 
 _DEFAULT_PERIOD = "30d"
 _TAG_PERIODS = {name: label for name, label in PERIODS.items() if name != "12m"}  # older days are merged into months
 _MAX_KEPT = 16
+_MANY_LINKS = 40  # adding up the clicks on more links would delay the page
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,20 +49,27 @@ class GroupPages:
         view = View.read(ALL_CLICKS, request.query_params, _DEFAULT_PERIOD)
         if content := request.query_params.get("csv"):
             return await self._clicks.download(view, ALL_LINKS, "all", content)
-        return await self._page(request, principal, view, ALL_LINKS, tag=None, total=0, periods=PERIODS)
+        return await self._respond(request, view, await self._render_clicks(request, principal, view, ALL_LINKS))
 
     async def show_tag(self, request: Request, principal: Principal) -> Response:
-        """Show the clicks on the links with a tag."""
+        """Show the clicks on the links with a tag.
+
+        The first view of a tag must add up the clicks on all its links. If there are many, the page is sent without
+        them, and the browser then requests them.
+        """
         tag = normalise_tag(request.path_params["tag"], "tag")
+        shown_before = self._tagged.get((principal.name, tag))
         tagged = await self._find_tagged(request, principal, tag)
         if not tagged.total:
             raise NotFound(Message("No link has this tag."))
         view = View.read(tag_url(tag), request.query_params, _DEFAULT_PERIOD, _TAG_PERIODS)
         if content := request.query_params.get("csv"):
             return await self._clicks.download(view, tagged.group, tag, content)
-        return await self._page(
-            request, principal, view, tagged.group, tag=tag, total=tagged.total, periods=_TAG_PERIODS
-        )
+        if tagged.total > _MANY_LINKS and tagged != shown_before and _can_load_later(request, view):
+            part = await render_text("clicks_loading.html", view=view, total=len(tagged.group.codes))
+        else:
+            part = await self._render_clicks(request, principal, view, tagged.group)
+        return await self._respond(request, view, part, tag, tagged.total)
 
     async def _find_tagged(self, request: Request, principal: Principal, tag: str) -> _Tagged:
         """Find the links with a tag. When an open page is refreshed, use those that were found when it was opened."""
@@ -83,28 +91,21 @@ class GroupPages:
             self._tagged.popitem(last=False)
         return tagged
 
-    async def _page(
-        self,
-        request: Request,
-        principal: Principal,
-        view: View,
-        subject: str | LinkGroup,
-        *,
-        tag: str | None,
-        total: int,
-        periods: Mapping[str, str],
-    ) -> Response:
+    async def _render_clicks(self, request: Request, principal: Principal, view: View, subject: str | LinkGroup) -> str:
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
-        part = await render_clicks(
-            view, clicks, explanation, reader_zone(request), titles=await self._find_titles(principal, clicks)
-        )
+        titles = await self._find_titles(principal, clicks)
+        return await render_clicks(view, clicks, explanation, reader_zone(request), titles=titles)
+
+    async def _respond(
+        self, request: Request, view: View, part: str, tag: str | None = None, total: int = 0
+    ) -> Response:
         if is_partial(request):
             return refresh(request, part)
         return await render(
             "group.html",
             clicks=part,
             view=view,
-            periods=periods,
+            periods=_TAG_PERIODS if tag else PERIODS,
             today=self._clicks.today,
             tag=tag,
             total=total,
@@ -119,3 +120,8 @@ class GroupPages:
         codes = tuple(clicks.top_links)
         page = await self._links.list(principal, len(codes), None, LinkFilter(codes=codes))
         return dict.fromkeys(codes) | {link.code: link.title for link in page.links}
+
+
+def _can_load_later(request: Request, view: View) -> bool:
+    """Whether the browser can request the clicks after the page. Typed dates may cause an error page instead."""
+    return has_run_script(request) and not is_partial(request) and view.dates is None

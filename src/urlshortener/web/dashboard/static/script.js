@@ -283,10 +283,9 @@ if (history.state?.htmx && URL.canParse(loaded) && new URL(loaded).pathname === 
 
 const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
 const knownZone = () => document.cookie.match(/(?:^|; )timezone=([^;]*)/)?.[1] ?? "UTC";
-if (knownZone() !== zone) {
-  document.cookie = `timezone=${zone}; path=/ui; max-age=31536000; samesite=lax`;
-  if (knownZone() === zone) location.reload();
-}
+const zoneOfPage = knownZone();
+document.cookie = `timezone=${zone}; path=/ui; max-age=31536000; samesite=lax`; // also shows that scripts work
+if (knownZone() !== zoneOfPage) location.reload();
 
 // The page "Live"
 document.addEventListener("htmx:beforeRequest", (event) => {
