@@ -156,7 +156,7 @@ class CountDrop:
     seconds: float  # until it had recovered, or until it was read for the last time
 
     def seconds_between(self, start_ns: int, end_ns: int) -> float:
-        """How much of the drop was between these times."""
+        """Return how many seconds of the drop fall within this interval."""
         ended_ns = self.started_ns + self.seconds * 1e9
         return max(0.0, min(ended_ns, end_ns) - max(self.started_ns, start_ns)) / 1e9
 
