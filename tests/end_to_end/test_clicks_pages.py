@@ -3,7 +3,7 @@
 import time
 
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
-from playwright.sync_api import Browser, Page, Route, expect
+from playwright.sync_api import Browser, Page, expect
 
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
@@ -83,16 +83,19 @@ def test_the_clicks_of_a_large_tag_are_loaded_after_its_page(chromium: Browser, 
     with new_page(chromium) as page:
         sign_in(page, system)
         open_clicks(page, system, f"/ui/links/{codes[0]}", 1)
-        held: list[Route] = []
-        page.route("**/ui/tags/catalogue?period=30d", lambda route: held.append(route))  # noqa: PLW0108
+        request_for_clicks = "**/ui/tags/catalogue?period=30d*"
+        page.route(request_for_clicks, lambda route: route.fulfill(status=204))
         page.goto(pages_of(system) + "/ui/tags/catalogue")
-        page.get_by_label("Update the numbers").uncheck()  # otherwise, a refresh would load the clicks too
+        page.get_by_label("Update the numbers").uncheck()
         expect(page.get_by_text("Adding up the clicks on 41 links")).to_be_visible()
         found = Axe().run(page)
         assert found.violations_count == 0, found.generate_report()
-        held[0].continue_()
-        expect(clicks_by_people(page)).to_have_text("1")
+        page.unroute(request_for_clicks)
+        expect(clicks_by_people(page)).to_have_text("1", timeout=20_000)  # the request is repeated
+        with page.expect_request(lambda request: request.url.endswith("=7d") and "hx-target" in request.headers):
+            page.get_by_role("link", name="7 days").click()
         expect(page.get_by_role("progressbar")).to_have_count(0)
+        expect(clicks_by_people(page)).to_have_text("1")
 
 
 def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system: System) -> None:

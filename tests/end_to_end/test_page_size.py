@@ -70,6 +70,16 @@ def add_history_and_clicks(system: System, code: str) -> int:
     return clicks
 
 
+def import_40_links(page: Page, system: System) -> str:
+    """Return the URL of the page with the result."""
+    page.goto(f"{pages_of(system)}/ui/import")
+    page.locator("textarea").fill("url\n" + "".join(f"https://example.com/{number}\n" for number in range(40)))
+    page.get_by_role("button", name="Check").click()
+    page.get_by_role("button", name="Create 40 links").click()
+    page.wait_for_url("**/ui/import/*")
+    return page.url
+
+
 def bytes_of_first_visit(page: Page, url: str) -> int:
     """Open the page from another site, because it is then compressed least."""
     page.goto(f"data:text/html,<a href='{url}'>Open</a>")
@@ -96,9 +106,11 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         sign_in(page, system)
         open_clicks(page, system, "/ui/clicks", clicks)
         assert page.locator(".breakdowns a[href*=country]").count() == 20
+        imported = import_40_links(page, system)
         page.get_by_role("button", name="日本語").click()  # its texts need the most bytes
         expect(page.locator("html")).to_have_attribute("lang", "ja")
         urls = [f"{pages_of(system)}/ui{path}" for path in PAGES]
+        urls += [imported, f"{imported}?qr"]
         urls += [system.shortener + path for path in ("/docs", "/link-0+", "/unknown")]
         sizes = {url: bytes_of_first_visit(page, url) for url in urls}
     assert max(sizes.values()) <= MAX_BYTES, sizes
@@ -124,6 +136,10 @@ def test_up_to_40_qr_codes_are_loaded_without_a_click(chromium: Browser, system:
     with chromium.new_context(timezone_id="UTC") as context:
         page = context.new_page()
         sign_in(page, system)
+        page.route("**/*all=1*", lambda _: None)  # holds the request
         page.goto(f"{pages_of(system)}/ui/qr-codes")
+        expect(page.get_by_role("button", name="Print")).to_be_disabled()
+        page.unroute("**/*all=1*")  # continues the request
         expect(page.locator("#qr-codes > li .unbroken")).to_have_text(codes[::-1])
+        expect(page.get_by_role("button", name="Print")).to_be_enabled()
         expect(page.get_by_text("are shown and printed")).to_have_count(0)

@@ -108,14 +108,16 @@ async def test_a_page_says_if_a_tag_has_too_many_links(
     [
         ({"timezone": "UTC"}, "period=today", True),
         ({}, "period=today", False),
+        ({"timezone": "UTC"}, "period=today&why=1", False),
         ({"timezone": "UTC"}, "from=2026-11-23&to=2026-11-23", False),
     ],
 )
-async def test_only_a_browser_with_scripts_loads_the_clicks_of_a_large_tag_later_and_only_once(
+async def test_only_a_browser_with_scripts_loads_the_clicks_of_a_large_tag_later_and_once_per_period(
     campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, cookies: dict[str, str], query: str, loads_later: bool
 ) -> None:
-    monkeypatch.setattr(group_pages, "_MANY_LINKS", 1)
+    monkeypatch.setattr(group_pages, "_MAX_LINKS_WITHOUT_DEFERRING", 1)
     campaign.cookies.update(cookies)
+    await campaign.get("/ui/tags/spring%20sale?period=7d")
     first, second = [await campaign.get(f"/ui/tags/spring%20sale?{query}") for _ in range(2)]
     assert ("Adding up the clicks on 2 links" in text_of(first)) is loads_later
     assert ("Clicks by people" in text_of(first)) is not loads_later

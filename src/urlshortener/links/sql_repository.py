@@ -466,7 +466,7 @@ class SqlLinkRepository:
         return int(row[0])
 
     async def _needs_scan(self, selection: LinkFilter) -> bool:
-        """Whether an exact count should check every link. If the filter has a text, this must be a common one."""
+        """Whether an exact count should check every link. The search text, if any, must be a common word."""
         if selection.state is None:
             return bool(selection.text)
         if selection.state == ACTIVE:  # this state has no index

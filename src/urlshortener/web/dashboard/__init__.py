@@ -14,3 +14,7 @@ TAGS = f"{HOME}/tags"
 
 def is_dashboard(path: str) -> bool:
     return path == HOME or path.startswith(f"{HOME}/")
+
+
+IMPORT = f"{HOME}/import"
+IMPORT_RESULT = IMPORT + "/{id}"

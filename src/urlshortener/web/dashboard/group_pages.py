@@ -3,7 +3,7 @@
 import asyncio
 from collections import OrderedDict
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -25,7 +25,7 @@ from urlshortener.web.dashboard.render import has_run_script, is_partial, reader
 _DEFAULT_PERIOD = "30d"
 _TAG_PERIODS = {name: label for name, label in PERIODS.items() if name != "12m"}  # older days are merged into months
 _MAX_KEPT = 16
-_MANY_LINKS = 40  # adding up the clicks on more links would delay the page
+_MAX_LINKS_WITHOUT_DEFERRING = 40  # adding up the clicks on more links would delay the page
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +34,7 @@ class _Tagged:
 
     group: LinkGroup  # those with the most clicks
     total: int
+    shown_periods: set[str] = field(default_factory=set, compare=False)
 
 
 class GroupPages:
@@ -54,18 +55,19 @@ class GroupPages:
     async def show_tag(self, request: Request, principal: Principal) -> Response:
         """Show the clicks on the links with a tag.
 
-        The first view of a tag must add up the clicks on all its links. If there are many, the page is sent without
-        them, and the browser then requests them.
+        The first view of a period must add up the clicks on all these links. If there are many, the page is sent
+        without them, and the browser then requests them.
         """
         tag = normalise_tag(request.path_params["tag"], "tag")
-        shown_before = self._tagged.get((principal.name, tag))
         tagged = await self._find_tagged(request, principal, tag)
         if not tagged.total:
             raise NotFound(Message("No link has this tag."))
         view = View.read(tag_url(tag), request.query_params, _DEFAULT_PERIOD, _TAG_PERIODS)
         if content := request.query_params.get("csv"):
             return await self._clicks.download(view, tagged.group, tag, content)
-        if tagged.total > _MANY_LINKS and tagged != shown_before and _can_load_later(request, view):
+        is_first_view = view.period not in tagged.shown_periods
+        tagged.shown_periods.add(view.period)
+        if is_first_view and tagged.total > _MAX_LINKS_WITHOUT_DEFERRING and _can_defer(request, view):
             part = await render_text("clicks_loading.html", view=view, total=len(tagged.group.codes))
         else:
             part = await self._render_clicks(request, principal, view, tagged.group)
@@ -85,11 +87,13 @@ class GroupPages:
             ]
             total = await self._links.count(principal, selection)
         # The codes are sorted, so that the group stays the same if their order changes.
-        tagged = self._tagged[key] = _Tagged(LinkGroup(tuple(sorted(codes))), total)
+        tagged = _Tagged(LinkGroup(tuple(sorted(codes))), total)
+        if tagged != self._tagged.get(key):
+            self._tagged[key] = tagged
         self._tagged.move_to_end(key)
         if len(self._tagged) > _MAX_KEPT:
             self._tagged.popitem(last=False)
-        return tagged
+        return self._tagged[key]
 
     async def _render_clicks(self, request: Request, principal: Principal, view: View, subject: str | LinkGroup) -> str:
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
@@ -122,6 +126,10 @@ class GroupPages:
         return dict.fromkeys(codes) | {link.code: link.title for link in page.links}
 
 
-def _can_load_later(request: Request, view: View) -> bool:
-    """Whether the browser can request the clicks after the page. Typed dates may cause an error page instead."""
-    return has_run_script(request) and not is_partial(request) and view.dates is None
+def _can_defer(request: Request, view: View) -> bool:
+    """Whether the browser can request the clicks after the page.
+
+    Custom dates are excluded, because invalid ones need an error page. So is the explanation, because the browser
+    scrolls to it when the page arrives.
+    """
+    return has_run_script(request) and not is_partial(request) and view.dates is None and not view.is_explained

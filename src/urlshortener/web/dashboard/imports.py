@@ -16,7 +16,7 @@ from urlshortener.links.service import LinkService, NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.csv_export import csv_file
-from urlshortener.web.dashboard import HOME
+from urlshortener.web.dashboard import IMPORT
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.import_table import ADVICE, CHOICES, COLUMNS, PART_ROWS, LinkTable
 from urlshortener.web.dashboard.link_form import error_messages
@@ -24,8 +24,6 @@ from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, sho
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
 from urlshortener.web.public_url import PublicUrl
-
-IMPORT = f"{HOME}/import"
 
 _MAX_TABLE_BYTES = 4 * 1024 * 1024
 _MAX_BYTES = _MAX_TABLE_BYTES + 768 * 1024  # the form that the page sends back is larger than the table
@@ -239,7 +237,7 @@ async def _progress_page(
     return await render(
         "import_progress.html",
         state=state,
-        total=state.done + len(await asyncio.to_thread(state.pending_rows, table)),
+        total=state.done + len(state.pending_rows(table)),
         rest=await asyncio.to_thread(table.pack),
         only_valid=only_valid,
         problem=problem and problem.message,

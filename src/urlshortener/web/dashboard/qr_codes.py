@@ -60,8 +60,8 @@ async def qr_codes_page(
 ) -> Response:
     """Return a page with these links. `cursor` is passed to the next page; it is None if this is the last one.
 
-    If the query contains `all`, the browser loads the following pages and appends them. If there are only a few QR
-    codes, it requests this by itself.
+    If the query contains `all`, the browser loads the following pages and appends them. Up to 40 QR codes are
+    loaded automatically.
     """
     start = page_start(request, "start")
     end = start + len(links)
@@ -76,7 +76,7 @@ async def qr_codes_page(
         total=total,
         next_url=f"{address}&{urlencode({'start': end, 'cursor': cursor})}" if has_next else "",
         loads_all="all" in request.query_params,
-        has_few=total <= _MAX_LOADED_AUTOMATICALLY,
+        loads_automatically=total <= _MAX_LOADED_AUTOMATICALLY,
         origin=origin,
         back_url=back_url,
         address=address,

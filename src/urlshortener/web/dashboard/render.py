@@ -22,7 +22,7 @@ from urlshortener.links.own_hosts import is_loopback
 from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
-from urlshortener.web.dashboard import HOME, QR_CODES, TAGS
+from urlshortener.web.dashboard import HOME, IMPORT_RESULT, QR_CODES, TAGS
 from urlshortener.web.dashboard.labels import DIMENSION_NAMES, ROLE_NAMES, value_name
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
@@ -71,11 +71,12 @@ def static_route() -> Route:
 def with_compression(route: Route) -> Route:
     """Return a route that responds like this one, with compressed pages.
 
-    Automatic updates of a page are not compressed. They appear to come from our own site, but use the URL of the page,
-    which another site may have chosen (see web/compression.py).
+    Automatic updates of most pages are not compressed. They appear to come from our own site, but use the URL of the
+    page, which another site may have chosen (see web/compression.py).
     """
-    # These are always compressed. Even without compression, their size shows whether a search has results.
-    always_fully = route.path in (HOME, QR_CODES)
+    # The size of the list and of its QR codes shows whether a search has results even without compression. The URL of
+    # an import's result is random, so another site cannot choose it.
+    always_fully = route.path in (HOME, QR_CODES, IMPORT_RESULT)
 
     async def endpoint(request: Request) -> Response:
         response: Response = await route.endpoint(request)

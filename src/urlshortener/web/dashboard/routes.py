@@ -15,12 +15,25 @@ from urlshortener.findings import Finding
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Role
 from urlshortener.web.auth import ApiKeyAuth
-from urlshortener.web.dashboard import ALL_CLICKS, DOWNLOAD, HEALTH, HOME, KEYS, LIVE, PEOPLE, QR_CODES, SESSIONS, TAGS
+from urlshortener.web.dashboard import (
+    ALL_CLICKS,
+    DOWNLOAD,
+    HEALTH,
+    HOME,
+    IMPORT,
+    IMPORT_RESULT,
+    KEYS,
+    LIVE,
+    PEOPLE,
+    QR_CODES,
+    SESSIONS,
+    TAGS,
+)
 from urlshortener.web.dashboard.changes import ChangePages
 from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.group_pages import GroupPages
 from urlshortener.web.dashboard.health import HealthPage
-from urlshortener.web.dashboard.imports import IMPORT, ImportPages
+from urlshortener.web.dashboard.imports import ImportPages
 from urlshortener.web.dashboard.keys import KeyPages
 from urlshortener.web.dashboard.language import language_route, translated
 from urlshortener.web.dashboard.links import LinkPages
@@ -85,7 +98,7 @@ def dashboard_routes(
         sign_in.protect(SESSIONS, own_sessions.end, "POST"),
         sign_in.protect(IMPORT, imports.show_form, role=Role.EDITOR),
         sign_in.protect(IMPORT, imports.submit, "POST", Role.EDITOR),
-        sign_in.protect(IMPORT + "/{id}", imports.show_links, role=Role.EDITOR),
+        sign_in.protect(IMPORT_RESULT, imports.show_links, role=Role.EDITOR),
         sign_in.protect("/ui/qr/{code:path}.{file_type}", pages.show_qr_code),
     ]
     return [static_route(), *(with_compression(translated(route)) for route in routes)]

@@ -112,6 +112,7 @@ const isUpdating = () => !document.hidden && document.getElementById("updating")
 
 // Refresh the clicks only while somebody looks at them, and not while the focus or a selected text is in them.
 function mayRefresh() {
+  if (clicks().querySelector("progress")) return true; // they have not been loaded yet
   const isSelected = !getSelection().isCollapsed && clicks().contains(getSelection().anchorNode);
   return isUpdating() && !isSelected && !clicks().querySelector(":focus-visible");
 }
@@ -260,15 +261,17 @@ document.addEventListener("htmx:afterSwap", (event) => {
   prepare(document);
   const created = document.querySelector("[data-copy][data-new]");
   if (created && event.detail.boosted) copyFrom(created);
+  if (event.target.id === "rest") complain(""); // more QR codes were loaded, perhaps after an error
 });
 
 // Show errors without replacing the page, so that nothing typed there is lost.
-// A refresh that fails is repeated after some seconds.
+// A request for clicks that fails is repeated after some seconds.
+const loadsClicks = (element) => element.matches("#clicks, #clicks progress");
 document.addEventListener("htmx:sendError", (event) => {
-  if (event.target.id !== "clicks") complain(texts().unreachable);
+  if (!loadsClicks(event.target)) complain(texts().unreachable);
 });
 document.addEventListener("htmx:responseError", (event) => {
-  if (event.target.id === "clicks") return;
+  if (loadsClicks(event.target)) return;
   try {
     complain(JSON.parse(event.detail.xhr.response).detail);
   } catch { // a proxy sent this response
