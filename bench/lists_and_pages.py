@@ -46,11 +46,13 @@ _ORDERS_AND_TOTALS = {
     "most clicks": "sort=clicks",
     "last click": "sort=last_click",
     "a tag, most clicks": f"tag={_TAG}&sort=clicks",
+    "a tag of 1 link in 8, most clicks": "tag=shop&sort=clicks",
     "deleted links, most clicks": "state=deleted&sort=clicks",
     "old links, last changed": "created_before=2026-01-01T00:00:01Z&sort=changed",
     "total of active links": "state=active&total=true",
     "total": "total=true",
     "total of a tag": f"tag={_TAG}&total=true",
+    "total of a tag of 1 link in 8": "tag=shop&total=true",
     "total of a search that matches every link": "q=newsletter&total=true",
     "total of a search that matches 1 link in 16": "q=page/a&total=true",
 }
@@ -150,6 +152,7 @@ def _tags_and_clicks() -> list[str]:
     )
     return [
         """UPDATE links SET tags = '["campaign-' || substr(code, 2, 2) || '"]' WHERE code < '1'""",
+        """UPDATE links SET tags = '["shop"]' WHERE code >= '3' AND code < '5'""",
         "UPDATE links SET enabled = false WHERE code >= 'ffff'",
         "INSERT INTO link_clicks (code, clicks, last_click_at) "
         "SELECT code, row_number() OVER (ORDER BY id), created_at FROM links WHERE code < '4'",

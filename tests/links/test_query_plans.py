@@ -24,6 +24,7 @@ T = TypeVar("T")
 Work = Callable[[AsyncConnection], Awaitable[T]]
 ROWS = 50_000
 _FIRST_SPACE = LinkFilter(space=FIRST_SPACE)
+_TAG_FIRST_LINKS = sa.update(links).where(links.c.id < UUID(int=200)).values(tags=["common"])  # these are sampled
 _SQLITE_NAMES = {"links_code_key": "sqlite_autoindex_links_2"}  # SQLite numbers the indexes of constraints
 
 
@@ -173,6 +174,9 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
         await store.page(100, selection=replace(selection, space=FIRST_SPACE))
         assert re.search(index, await database.plan(-1)), selection
     await store.page(100, selection=LinkFilter("example", space=FIRST_SPACE), sort=CLICKS)
+    assert "link_clicks_most" in await database.plan(-1)
+    await database.long_transaction(lambda connection: connection.execute(_TAG_FIRST_LINKS))
+    await store.page(100, selection=LinkFilter(tag="common", space=FIRST_SPACE), sort=CLICKS)
     assert "link_clicks_most" in await database.plan(-1)
     await store.page(100, selection=LinkFilter(created_before=later(50), space=FIRST_SPACE), sort="changed")
     assert "links_created" in await database.plan(-1)

@@ -743,6 +743,24 @@ async def test_the_search_index_follows_changes(shop: SqlLinkRepository) -> None
         assert [link.code for link in (await shop.page(10, selection=LinkFilter(tag=tag))).links] == codes
 
 
+@pytest.mark.parametrize("sample_size", [0, 200], ids=["as a common tag", "as a rare tag"])
+async def test_a_tag_does_not_match_parts_of_other_tags(
+    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, sample_size: int
+) -> None:
+    monkeypatch.setattr("urlshortener.links.sql_selection._SAMPLE_SIZE", sample_size)
+    tags = ["sale", 'a"sale', 'sale"', '["sale"]', "sale\\", "s_le", "s%", "sales", "セール", "sa/le"]
+    await store.add_many([draft(f"only{n}", tags=(tag,)) for n, tag in enumerate(tags)])
+    await store.add_many([draft(f"last{n}", tags=("!", tag)) for n, tag in enumerate(tags)])
+    for n, tag in enumerate(tags):
+        selection = LinkFilter(tag=tag)
+        assert [link.code for link in (await store.page(9, None, selection, "clicks")).links] == [
+            f"only{n}",
+            f"last{n}",
+        ]
+        assert sorted(await store.find_codes(selection, 9)) == [f"last{n}", f"only{n}"]
+        assert await store.count(selection) == 2
+
+
 async def test_only_the_beginning_of_a_target_is_searched(
     store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:

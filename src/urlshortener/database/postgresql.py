@@ -211,10 +211,7 @@ class PostgresqlDatabase:
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
         items = func.jsonb_build_array(literal(tag, Text))
         has_tag = and_(HAS_TAGS, cast(links.c.tags, postgresql.JSONB).contains(items))
-        if newest is not None:
-            return _in_newest_links(has_tag, newest, before)
-        # An array is computed first, and only once. With IN, the planner may repeat the query for each link.
-        return links.c.id == any_(func.array(select(links.c.id).where(has_tag).correlate(None).scalar_subquery()))
+        return has_tag if newest is None else _in_newest_links(has_tag, newest, before)
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:
         return condition  # PostgreSQL has statistics

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, TypeVar
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Row, and_, case, delete, func, select, tuple_, update
+from sqlalchemy import ColumnElement, Row, Select, and_, case, delete, func, select, tuple_, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.clock import utc_now
@@ -35,6 +35,9 @@ from urlshortener.links.sql_history import read_history, record_changes
 from urlshortener.links.sql_selection import (
     IS_NOT_DELETED,
     IS_RESTORABLE,
+    NO_COMMON_TERMS,
+    CommonTerms,
+    common_tag_statement,
     common_text_statement,
     conditions_of,
     count_statement,
@@ -419,23 +422,23 @@ class SqlLinkRepository:
     ) -> LinkPage:
         has_filter = dataclasses.replace(selection, space=None) != ALL
         read = self._database.read_slowly if has_filter or sort != CREATED else self._database.read
-        is_common = await self._is_common(selection.text)
+        common = await self._common_terms(selection)
         steps: Sequence[int | None] = (None,)
         if selection.is_search and sort == CREATED:
             # If many links match a search, the newest links contain enough of them to fill a page.
             steps = (_NEWEST_MATCHES, None)
-            if is_common and after is None and limit < _NEWEST_COMMON_MATCHES:
+            if common.text and after is None and limit < _NEWEST_COMMON_MATCHES:
                 steps = (_NEWEST_COMMON_MATCHES, *steps)
         has_few = has_filter and sort != CREATED and not selection.is_search and await self._has_few_matches(selection)
+        has_rare_tag = selection.tag is not None and not common.tag
         rows: list[AnyRow] = []
         for newest in steps:
-            skips_index = is_common and newest is None
-            conditions = conditions_of(
-                self._database, selection, self._now(), newest, after, is_common_text=skips_index
-            )
+            scanned = common if newest is None else NO_COMMON_TERMS
+            conditions = conditions_of(self._database, selection, self._now(), newest, after, common=scanned)
             query = conditions, sort, after, limit + 1  # one more, to detect another page
+            sorts_matches = has_few or (has_rare_tag and newest is None)
             rows = []
-            for statement in [sorting_statement(*query)] if has_few else page_statements(*query):
+            for statement in [sorting_statement(*query)] if sorts_matches else page_statements(*query):
                 if len(rows) <= limit:
                     rows += await read(partial(_all, statement=statement))
             if len(rows) > limit:
@@ -447,44 +450,49 @@ class SqlLinkRepository:
         return LinkPage(_safe(links), PageCursor(rows[limit - 1][-1], unique))
 
     async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
-        statement = select(links.c.code).where(*conditions_of(self._database, selection, self._now())).limit(limit)
+        conditions = conditions_of(self._database, selection, self._now(), common=await self._common_terms(selection))
+        statement = select(links.c.code).where(*conditions).limit(limit)
         return [row[0] for row in await self._database.read_slowly(partial(_all, statement=statement))]
 
     async def _has_few_matches(self, selection: LinkFilter) -> bool:
         return await self.count(selection, _MAX_SORTED) < _MAX_SORTED
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
-        is_common = await self._is_common(selection.text)
-        needs_index = (selection.text and not is_common) or selection.tag or selection.domain
+        common = await self._common_terms(selection)
+        needs_index = (selection.text and not common.text) or (selection.tag and not common.tag) or selection.domain
         if limit is None and not needs_index and await self._needs_scan(selection):
-            return await self._count_by_scanning(selection)
+            return await self._count_by_scanning(selection, common)
         for newest in (_NEWEST_MATCHES, None) if needs_index and limit else (None,):
-            conditions = conditions_of(self._database, selection, self._now(), newest, is_common_text=is_common)
+            conditions = conditions_of(self._database, selection, self._now(), newest, common=common)
             (row,) = await self._database.read_slowly(partial(_all, statement=count_statement(conditions, limit)))
             if row[0] == limit:
                 break
         return int(row[0])
 
     async def _needs_scan(self, selection: LinkFilter) -> bool:
-        """Whether an exact count should check every link. The search text, if any, must be a common word."""
+        """Whether an exact count should check every link. The text and the tag, if any, must be common."""
         if selection.state is None:
             return bool(selection.text)
         if selection.state == ACTIVE:  # this state has no index
             return True
         if selection.state == DELETED:  # the index that a scan reads has no deleted links
             return False
-        return not await self._has_few_matches(dataclasses.replace(selection, text=""))
+        return not await self._has_few_matches(dataclasses.replace(selection, text="", tag=None))
 
-    async def _count_by_scanning(self, selection: LinkFilter) -> int:
+    async def _count_by_scanning(self, selection: LinkFilter, common: CommonTerms) -> int:
         now, any_state = self._now(), dataclasses.replace(selection, state=None)
-        conditions = conditions_of(self._database, any_state, now, is_common_text=bool(selection.text))
+        conditions = conditions_of(self._database, any_state, now, common=common)
         statement = scanning_count_statement(conditions, selection.state, now)
         ((count,),) = await self._database.read_slowly(partial(_all, statement=statement))
         return int(count)
 
-    async def _is_common(self, text: str) -> bool:
-        """Whether so many links contain a text that reading them is faster than using the search index."""
-        statement = common_text_statement(self._database, text)
+    async def _common_terms(self, selection: LinkFilter) -> CommonTerms:
+        return CommonTerms(
+            text=await self._is_common(common_text_statement(self._database, selection.text)),
+            tag=selection.tag is not None and await self._is_common(common_tag_statement(selection.tag)),
+        )
+
+    async def _is_common(self, statement: Select[Any] | None) -> bool:
         if statement is None:
             return False
         ((is_common,),) = await self._database.read_slowly(partial(_all, statement=statement))

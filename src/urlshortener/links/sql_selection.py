@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cache
 from typing import Any
@@ -11,6 +12,7 @@ from sqlalchemy import (
     ColumnElement,
     FromClause,
     Select,
+    Text,
     and_,
     exists,
     func,
@@ -18,6 +20,7 @@ from sqlalchemy import (
     or_,
     select,
     tuple_,
+    type_coerce,
 )
 
 from urlshortener.database.base import Database, columns_of
@@ -54,6 +57,17 @@ _ORDERS: dict[str, tuple[ColumnElement[Any], ColumnElement[Any]]] = {
     LAST_CLICK: (link_clicks.c.last_click_at, link_clicks.c.code),
 }
 _WITHOUT_CLICKS: dict[str, ColumnElement[Any]] = {CLICKS: literal(0), LAST_CLICK: literal(_NEVER, UtcTime())}
+
+
+@dataclass(frozen=True, slots=True)
+class CommonTerms:
+    """Whether the text and the tag of a filter match so many links that they are searched without their index."""
+
+    text: bool = False
+    tag: bool = False
+
+
+NO_COMMON_TERMS = CommonTerms()
 
 
 def page_statements(
@@ -107,21 +121,32 @@ def scanning_count_statement(
 
 
 def common_text_statement(database: Database, text: str) -> Select[Any] | None:
-    """Return a statement that checks whether at least a tenth of a sample of links contain a text.
-
-    For such a text, reading all links is faster than the search index. Return None if only the index can find the text.
-    """
+    """Return a statement that checks whether a text is common, or None if only the search index can find it."""
     if not _ASCII_WORD.fullmatch(text):
         return None
-    sample, counting = _sample(_SAMPLE_SIZE)
-    return counting.where(database.row_contains_word(sample, text))
+    sample, is_common = _sample(_SAMPLE_SIZE)
+    return is_common.where(database.row_contains_word(sample, text))
+
+
+def common_tag_statement(tag: str) -> Select[Any]:
+    """Return a statement that checks whether a tag is common."""
+    sample, is_common = _sample(_SAMPLE_SIZE)
+    return is_common.where(_row_has_tag(sample, tag))
 
 
 @cache
 def _sample(size: int) -> tuple[FromClause, Select[Any]]:
+    """Return a sample of links, and a statement that checks whether at least a tenth of them match."""
     searched = links.c.code, links.c.title, links.c.tags, links.c.target
     sample = select(*searched).order_by(links.c.id).limit(size).subquery()  # ids are random
     return sample, select(func.count() >= size // 10).select_from(sample)
+
+
+def _row_has_tag(rows: FromClause, tag: str) -> ColumnElement[bool]:
+    """Like `Database.link_has_tag`, but check each row. Searching the JSON text is faster than parsing it."""
+    tags = type_coerce(rows.c.tags, Text)
+    # Without the character before it, the quotation mark could be an escaped one inside another tag.
+    return without_index(or_(*(tags.contains(before + _as_json(tag), autoescape=True) for before in "[,")))
 
 
 def conditions_of(
@@ -131,25 +156,26 @@ def conditions_of(
     newest: int | None = None,
     after: PageCursor | None = None,
     *,
-    is_common_text: bool = False,
+    common: CommonTerms = NO_COMMON_TERMS,
 ) -> Sequence[ColumnElement[bool]]:
     """Return the conditions of a filter.
 
     `newest` limits the search for a text, a tag or a domain to about this number of links after the cursor, newest
-    first. With `is_common_text`, the text is searched without the index: see `common_text_statement`.
+    first.
     """
     is_deleted = selection.state == DELETED
     conditions: list[ColumnElement[bool]] = [IS_RESTORABLE if is_deleted else IS_NOT_DELETED]
     before = after.value if after is not None and isinstance(after.value, datetime) else None
     newest = None if is_deleted else newest
-    if is_common_text:
+    if common.text:
         conditions.append(database.row_contains_word(links, selection.text))
     elif selection.text:
         spellings = {selection.text, _as_json(selection.text)[1:-1]}  # tags escape quotation marks and backslashes
         limit = newest if len(spellings) == 1 else None  # with two spellings, a limit could skip matches
         conditions.append(or_(*(database.link_contains(text, limit, before) for text in spellings)))
     if selection.tag is not None:
-        conditions.append(database.link_has_tag(selection.tag, newest, before))
+        tag = selection.tag
+        conditions.append(_row_has_tag(links, tag) if common.tag else database.link_has_tag(tag, newest, before))
     conditions += _is_in_space(database, selection)
     if selection.created_by is not None:
         conditions.append(links.c.created_by == selection.created_by)
