@@ -99,8 +99,10 @@ async def test_a_page_says_if_a_tag_has_too_many_links(
 ) -> None:
     assert "Only the" not in text_of(await campaign.get("/ui/tags/spring%20sale"))
     monkeypatch.setattr(group_pages, "MAX_LINKS", 1)
-    page = text_of(await campaign.get("/ui/tags/spring%20sale"))
-    assert "2 links Only the 1 links with the most clicks are included" in page
+    monkeypatch.setattr(group_pages, "_KEPT_SECONDS", 0)
+    response = await campaign.get("/ui/tags/spring%20sale")
+    assert "More than 1 links Only the 1 links with the most clicks are included" in text_of(response)
+    assert figures(response)["Clicks by people"] == "18"
 
 
 @pytest.mark.parametrize(

@@ -1,8 +1,9 @@
 """The pages with the clicks on all links, and on the links with a tag."""
 
 import asyncio
+import time
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from starlette.requests import Request
@@ -25,16 +26,23 @@ from urlshortener.web.dashboard.render import has_run_script, is_partial, reader
 _DEFAULT_PERIOD = "30d"
 _TAG_PERIODS = {name: label for name, label in PERIODS.items() if name != "12m"}  # older days are merged into months
 _MAX_KEPT = 16
+_KEPT_SECONDS = 60.0  # like the sums of recent days, and the order by clicks
 _MAX_LINKS_WITHOUT_DEFERRING = 40  # adding up the clicks on more links would delay the page
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Tagged:
     """The links with a tag."""
 
-    group: LinkGroup  # those with the most clicks
-    total: int
-    shown_periods: set[str] = field(default_factory=set, compare=False)
+    codes: frozenset[str]  # at most MAX_LINKS + 1
+    found_at: float
+    group: LinkGroup | None = None  # set when the clicks are first needed
+    shown_periods: set[str] = field(default_factory=set)
+
+    def is_current(self, codes: frozenset[str]) -> bool:
+        """Whether this can be reused after a new search has found these codes."""
+        is_same = codes == self.codes or min(len(codes), len(self.codes)) > MAX_LINKS
+        return is_same and time.monotonic() < self.found_at + _KEPT_SECONDS
 
 
 class GroupPages:
@@ -60,40 +68,42 @@ class GroupPages:
         """
         tag = normalise_tag(request.path_params["tag"], "tag")
         tagged = await self._find_tagged(request, principal, tag)
-        if not tagged.total:
+        total = len(tagged.codes)
+        if not total:
             raise NotFound(Message("No link has this tag."))
         view = View.read(tag_url(tag), request.query_params, _DEFAULT_PERIOD, _TAG_PERIODS)
         if content := request.query_params.get("csv"):
-            return await self._clicks.download(view, tagged.group, tag, content)
+            return await self._clicks.download(view, await self._group(principal, tag, tagged), tag, content)
         is_first_view = view.period not in tagged.shown_periods
         tagged.shown_periods.add(view.period)
-        if is_first_view and tagged.total > _MAX_LINKS_WITHOUT_DEFERRING and _can_defer(request, view):
-            part = await render_text("clicks_loading.html", view=view, total=len(tagged.group.codes))
+        if is_first_view and total > _MAX_LINKS_WITHOUT_DEFERRING and _can_defer(request, view):
+            part = await render_text("clicks_loading.html", view=view, total=min(total, MAX_LINKS))
         else:
-            part = await self._render_clicks(request, principal, view, tagged.group)
-        return await self._respond(request, view, part, tag, tagged.total)
+            part = await self._render_clicks(request, principal, view, await self._group(principal, tag, tagged))
+        return await self._respond(request, view, part, tag, total)
 
     async def _find_tagged(self, request: Request, principal: Principal, tag: str) -> _Tagged:
         """Find the links with a tag. When an open page is refreshed, use those that were found when it was opened."""
         key = principal.name, tag
-        if is_partial(request) and key in self._tagged:
-            return self._tagged[key]
-        selection = LinkFilter(tag=tag)
-        codes = await self._links.find_codes(principal, selection, MAX_LINKS + 1)
-        total = len(codes)
-        if total > MAX_LINKS:
-            codes = [
-                link.code for link in (await self._links.list(principal, MAX_LINKS, None, selection, CLICKS)).links
-            ]
-            total = await self._links.count(principal, selection)
-        # The codes are sorted, so that the group stays the same if their order changes.
-        tagged = _Tagged(LinkGroup(tuple(sorted(codes))), total)
-        if tagged != self._tagged.get(key):
-            self._tagged[key] = tagged
+        known = self._tagged.get(key)
+        if known and is_partial(request):
+            return known
+        codes = frozenset(await self._links.find_codes(principal, LinkFilter(tag=tag), MAX_LINKS + 1))
+        tagged = self._tagged[key] = known if known and known.is_current(codes) else _Tagged(codes, time.monotonic())
         self._tagged.move_to_end(key)
         if len(self._tagged) > _MAX_KEPT:
             self._tagged.popitem(last=False)
-        return self._tagged[key]
+        return tagged
+
+    async def _group(self, principal: Principal, tag: str, tagged: _Tagged) -> LinkGroup:
+        """Return the links whose clicks are shown. If there are too many, choose those with the most clicks."""
+        if tagged.group is None:
+            codes: Iterable[str] = tagged.codes
+            if len(tagged.codes) > MAX_LINKS:
+                page = await self._links.list(principal, MAX_LINKS, None, LinkFilter(tag=tag), CLICKS)
+                codes = (link.code for link in page.links)
+            tagged.group = LinkGroup(tuple(sorted(codes)))  # sorted, so that it stays the same if the order changes
+        return tagged.group
 
     async def _render_clicks(self, request: Request, principal: Principal, view: View, subject: str | LinkGroup) -> str:
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
