@@ -48,6 +48,17 @@ def test_numbers_move_without_disturbing_the_reader(chromium: Browser, system: S
         expect(clicks_by_people(page)).to_have_text("3", timeout=20_000)
 
 
+def test_numbers_stay_while_a_screen_reader_is_in_them(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.get_by_text("Clicks by people", exact=True).click()
+        assert page.evaluate("mayRefresh()")
+        clicks_by_people(page).evaluate("element => getSelection().collapse(element.firstChild)")  # as Orca does
+        assert not page.evaluate("mayRefresh()")
+
+
 def test_the_graph_shows_the_numbers_under_the_pointer(chromium: Browser, system: System) -> None:
     code = create_link(system)
     click(system, code)

@@ -100,9 +100,19 @@ document.addEventListener("htmx:afterSettle", (event) => {
   saved?.scrollIntoView({ block: "nearest" }); // after Enter in the first field, it may be outside the window
   // A screen reader notices that htmx has replaced the page only if the focus moves.
   const start = saved ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
-  if (!start || document.activeElement !== document.body) return;
-  start.tabIndex = -1;
-  start.focus({ preventScroll: true });
+  const message = document.querySelector("main p[role=alert]") ?? document.querySelector("p.message, #saved")?.firstChild;
+  setTimeout(() => { // let it read the new page first
+    if (start && document.activeElement === document.body) {
+      start.tabIndex = -1;
+      start.focus({ preventScroll: true });
+    }
+    // It ignores messages that arrive with the page, so insert them again.
+    setTimeout(() => message?.replaceWith(message.cloneNode(true)), 250);
+  }, 250);
+});
+
+document.addEventListener("htmx:afterSettle", (event) => {
+  if (event.target.id === "links") announce(document.querySelector("#total, #links .empty p")?.textContent ?? "");
 });
 
 // Clicks
@@ -110,11 +120,20 @@ document.addEventListener("htmx:afterSettle", (event) => {
 const clicks = () => document.getElementById("clicks");
 const isUpdating = () => !document.hidden && document.getElementById("updating").checked;
 
-// Refresh the clicks only while somebody looks at them, and not while the focus or a selected text is in them.
+let clickedNode;
+document.addEventListener("click", () => { clickedNode = getSelection().anchorNode; });
+
+// Whether text in the clicks is selected, or a screen reader has moved the caret there.
+function isReading() {
+  const { anchorNode, isCollapsed } = getSelection();
+  const isMoved = anchorNode !== clickedNode && !document.getElementById("why")?.contains(anchorNode);
+  return clicks().contains(anchorNode) && anchorNode !== clicks() && (isMoved || !isCollapsed);
+}
+
+// Refresh the clicks only while somebody looks at them, and not while this would disturb them.
 function mayRefresh() {
   if (clicks().querySelector("progress")) return true; // they have not been loaded yet
-  const isSelected = !getSelection().isCollapsed && clicks().contains(getSelection().anchorNode);
-  return isUpdating() && !isSelected && !clicks().querySelector(":focus-visible");
+  return isUpdating() && !isReading() && !clicks().querySelector(":focus-visible");
 }
 
 document.addEventListener("htmx:beforeRequest", (event) => {
