@@ -44,6 +44,7 @@ def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
         page.keyboard.press("/")
         page.keyboard.type(code)
         expect(rows).to_have_count(1)
+        expect(page.locator("#announcement")).to_have_text("1 link")
 
 
 def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: System) -> None:
