@@ -186,7 +186,7 @@ def test_a_proxy_without_any_headers_needs_the_public_url(chromium: Browser) -> 
         with behind_nginx(system) as address:
             page = open_as_stranger(chromium, address)
             sign_in_with_key(page)
-            expect(page.get_by_role("main")).to_contain_text("set PUBLIC_URL to the address in the browser")
+            expect(page.get_by_role("alert")).to_contain_text("set PUBLIC_URL to the address in the browser")
             page.goto(address + urlsplit(system.shortener_process.ask("ui").stdout.strip()).path)
             expect(page.get_by_text("Short links may not work for others")).to_be_visible()
 

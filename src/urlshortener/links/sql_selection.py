@@ -145,7 +145,7 @@ def _sample(size: int) -> tuple[FromClause, Select[Any]]:
 def _row_has_tag(rows: FromClause, tag: str) -> ColumnElement[bool]:
     """Like `Database.link_has_tag`, but check each row. Searching the JSON text is faster than parsing it."""
     tags = type_coerce(rows.c.tags, Text)
-    # Without the character before it, the quotation mark could be an escaped one inside another tag.
+    # Match the preceding `[` or `,` too, so that an escaped quotation mark inside another tag does not match.
     return without_index(or_(*(tags.contains(before + _as_json(tag), autoescape=True) for before in "[,")))
 
 

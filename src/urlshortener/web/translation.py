@@ -126,10 +126,12 @@ def country_name(code: str) -> str:
 
 
 class _ShortIndentation(Extension):
-    """Reduces the indentation of templates to one space, so that pages are smaller."""
+    """Reduces the indentation of templates to at most one space, so that pages are smaller."""
 
     def preprocess(self, source: str, name: str | None, filename: str | None = None) -> str:
-        return re.sub("\n +", "\n ", source)  # the space may separate words, because line breaks after tags are removed
+        source = re.sub(r"(?<=>\n) +", "", source)  # after an HTML tag, the line break is enough
+        # After a Jinja tag, the space may separate words, because the line break is removed.
+        return re.sub("\n +", "\n ", source)
 
 
 def load_templates(package: str) -> Environment:

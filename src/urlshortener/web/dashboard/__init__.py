@@ -10,11 +10,9 @@ SESSIONS = f"{HOME}/sessions"
 HEALTH = f"{HOME}/health"
 ALL_CLICKS = f"{HOME}/clicks"
 TAGS = f"{HOME}/tags"
+IMPORT = f"{HOME}/import"
+IMPORT_RESULT = IMPORT + "/{id}"
 
 
 def is_dashboard(path: str) -> bool:
     return path == HOME or path.startswith(f"{HOME}/")
-
-
-IMPORT = f"{HOME}/import"
-IMPORT_RESULT = IMPORT + "/{id}"

@@ -26,7 +26,7 @@ from urlshortener.web.dashboard.render import has_run_script, is_partial, reader
 _DEFAULT_PERIOD = "30d"
 _TAG_PERIODS = {name: label for name, label in PERIODS.items() if name != "12m"}  # older days are merged into months
 _MAX_KEPT = 16
-_KEPT_SECONDS = 60.0  # like the sums of recent days, and the order by clicks
+_KEPT_SECONDS = 60.0  # how long the most clicked links of a large tag are reused; finding them is slow
 _MAX_LINKS_WITHOUT_DEFERRING = 40  # adding up the clicks on more links would delay the page
 
 
@@ -39,10 +39,11 @@ class _Tagged:
     group: LinkGroup | None = None  # set when the clicks are first needed
     shown_periods: set[str] = field(default_factory=set)
 
-    def is_current(self, codes: frozenset[str]) -> bool:
+    def is_current(self, codes: frozenset[str], now: float) -> bool:
         """Whether this can be reused after a new search has found these codes."""
-        is_same = codes == self.codes or min(len(codes), len(self.codes)) > MAX_LINKS
-        return is_same and time.monotonic() < self.found_at + _KEPT_SECONDS
+        if min(len(codes), len(self.codes)) > MAX_LINKS:  # both are only some of the links
+            return now < self.found_at + _KEPT_SECONDS
+        return codes == self.codes
 
 
 class GroupPages:
@@ -89,7 +90,8 @@ class GroupPages:
         if known and is_partial(request):
             return known
         codes = frozenset(await self._links.find_codes(principal, LinkFilter(tag=tag), MAX_LINKS + 1))
-        tagged = self._tagged[key] = known if known and known.is_current(codes) else _Tagged(codes, time.monotonic())
+        now = time.monotonic()
+        tagged = self._tagged[key] = known if known and known.is_current(codes, now) else _Tagged(codes, now)
         self._tagged.move_to_end(key)
         if len(self._tagged) > _MAX_KEPT:
             self._tagged.popitem(last=False)

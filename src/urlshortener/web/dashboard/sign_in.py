@@ -19,7 +19,7 @@ from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
-from urlshortener.web.dashboard.render import ASSUMED_ORIGIN, PRINCIPAL, is_partial, redirect, render
+from urlshortener.web.dashboard.render import ASSUMED_ORIGIN, PRINCIPAL, is_partial, is_scripted, redirect, render
 from urlshortener.web.limits import RequestLimits
 from urlshortener.web.problems import SpeculativeRequest
 from urlshortener.web.public_url import PublicUrl
@@ -205,7 +205,8 @@ class SignIn:
         return response
 
     def _signed_in(self, request: Request, token: str, page: str = HOME) -> Response:
-        response = redirect(page)
+        # With htmx, load the page normally. Otherwise, screen readers do not notice that the sign-in has succeeded.
+        response = Response(headers={"HX-Redirect": page}) if is_scripted(request) else redirect(page)
         response.set_cookie(
             self._cookie_name(request),
             token,

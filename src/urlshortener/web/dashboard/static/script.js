@@ -101,18 +101,18 @@ document.addEventListener("htmx:afterSettle", (event) => {
   // A screen reader notices that htmx has replaced the page only if the focus moves.
   const start = saved ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
   const message = document.querySelector("main p[role=alert]") ?? document.querySelector("p.message, #saved")?.firstChild;
-  setTimeout(() => { // let it read the new page first
+  setTimeout(() => { // let the screen reader read the new page first
     if (start && document.activeElement === document.body) {
       start.tabIndex = -1;
       start.focus({ preventScroll: true });
     }
-    // It ignores messages that arrive with the page, so insert them again.
+    // Screen readers ignore messages that arrive with the page, so insert them again.
     setTimeout(() => message?.replaceWith(message.cloneNode(true)), 250);
   }, 250);
 });
 
 document.addEventListener("htmx:afterSettle", (event) => {
-  if (event.target.id === "links") announce(document.querySelector("#total, #links .empty p")?.textContent ?? "");
+  if (event.target.id === "links") announce(document.querySelector("#too-short, #total, #links .empty p")?.textContent ?? "");
 });
 
 // Clicks
@@ -121,7 +121,9 @@ const clicks = () => document.getElementById("clicks");
 const isUpdating = () => !document.hidden && document.getElementById("updating").checked;
 
 let clickedNode;
-document.addEventListener("click", () => { clickedNode = getSelection().anchorNode; });
+for (const name of ["click", "auxclick", "contextmenu"]) {
+  document.addEventListener(name, () => { clickedNode = getSelection().anchorNode; });
+}
 
 // Whether text in the clicks is selected, or a screen reader has moved the caret there.
 function isReading() {
@@ -132,7 +134,7 @@ function isReading() {
 
 // Refresh the clicks only while somebody looks at them, and not while this would disturb them.
 function mayRefresh() {
-  if (clicks().querySelector("progress")) return true; // they have not been loaded yet
+  if (clicks().querySelector("progress")) return !document.hidden; // they have not been loaded yet
   return isUpdating() && !isReading() && !clicks().querySelector(":focus-visible");
 }
 
@@ -290,7 +292,7 @@ document.addEventListener("htmx:sendError", (event) => {
   if (!loadsClicks(event.target)) complain(texts().unreachable);
 });
 document.addEventListener("htmx:responseError", (event) => {
-  if (loadsClicks(event.target)) return;
+  if (event.target.id === "clicks" || loadsClicks(event.target) && event.detail.xhr.status >= 500) return;
   try {
     complain(JSON.parse(event.detail.xhr.response).detail);
   } catch { // a proxy sent this response
