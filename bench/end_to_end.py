@@ -11,10 +11,7 @@ from bench.harness.run import Run
 from bench.harness.services import Service
 
 TITLE = "End to end on two cores"
-BOTTLENECK = (
-    "All processes share two cores. According to the tables above, each redirect takes 18 µs of CPU time in "
-    "shortener-service, 8 µs in analytics-service and 11 µs in Redis. RabbitMQ and the load generator need the rest."
-)
+BOTTLENECK = "All processes share two cores: both services, Redis, RabbitMQ and the load generator."
 
 _BOTH = (cores.SERVICE, cores.LOAD)
 _RATES = (4_000, 6_000, 8_000, 10_000, 12_500, 15_000, 17_500, 20_000, 25_000, 30_000)
