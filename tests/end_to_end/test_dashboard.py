@@ -84,6 +84,8 @@ def invite(system: System, email: str, *options: str) -> str:
 
 def shorten(page: Page, url: str = TARGET) -> str:
     """Create a link, and return its code."""
+    expect(page.get_by_label("Shorten a link")).to_be_visible()  # the page may still be loading after a sign-in
+    page.wait_for_load_state()
     new = page.get_by_label("New link").get_by_role("link")
     previous = new.all_inner_texts()
     page.get_by_label("Shorten a link").fill(url)
@@ -160,7 +162,8 @@ def test_a_person_finds_the_links_of_a_campaign_and_shares_the_list(chromium: Br
         expect(page).to_have_url(re.compile("state=active"))
         page.get_by_label("Order").select_option("Last changed")
         page.get_by_label("Search").press_sequentially("ex")
-        expect(page.get_by_text("Type at least 3 characters")).to_be_visible()
+        expect(page.locator("#links").get_by_text("Type at least 3 characters")).to_be_visible()
+        expect(page.locator("#announcement")).to_contain_text("Type at least 3 characters")
         expect(listed).to_have_count(campaign)
         page.get_by_label("Search").press_sequentially("ample")
         expect(page).to_have_url(re.compile(r"/ui\?q=example&tag=spring\+sale&state=active&sort=changed$"))
