@@ -196,9 +196,9 @@ class AnalyticsService:
         were counted by versions without day records are not included.
         """
         start = max(self.today - (days - 1) * _DAY, self._retention.first_single_day(self.today))
-        numbers = Period(start, self.today + _DAY).day_numbers
-        found = await read_daily_clicks(self._repository, self._archive, codes, numbers, day_number(self.today))
-        return {code: [by_day.get(day, NO_CLICKS) for day in numbers] for code, by_day in found.items()}
+        day_numbers = Period(start, self.today + _DAY).day_numbers
+        found = await read_daily_clicks(self._repository, self._archive, codes, day_numbers, day_number(self.today))
+        return {code: [by_day.get(day, NO_CLICKS) for day in day_numbers] for code, by_day in found.items()}
 
     # ---- periods
 

@@ -93,7 +93,10 @@ class Database(Protocol):
         ...
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
-        """Return the condition that a link has this tag. See `link_contains` for the other arguments."""
+        """Return the condition that a link has this tag. See `link_contains` for the other arguments.
+
+        Without `newest`, do not sort by an indexed column: PostgreSQL might then check every link in that order.
+        """
         ...
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:

@@ -161,7 +161,7 @@ def conditions_of(
     """Return the conditions of a filter.
 
     `newest` limits the search for a text, a tag or a domain to about this number of links after the cursor, newest
-    first.
+    first. `common` says whether to search for the text and the tag without their indexes.
     """
     is_deleted = selection.state == DELETED
     conditions: list[ColumnElement[bool]] = [IS_RESTORABLE if is_deleted else IS_NOT_DELETED]

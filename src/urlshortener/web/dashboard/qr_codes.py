@@ -19,7 +19,7 @@ from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 
 MAX_QR_CODES = 1_000
 QR_CODES_ON_A_PAGE = 20  # each takes about a millisecond to compute
-_MAX_LOADED_AUTOMATICALLY = 40  # more would exceed the size limit of a page
+_MAX_LOADED_AUTOMATICALLY = 40  # these count towards the size limit of a page
 _STYLE = QrCodeStyle(size=1024)
 _STYLES = TypeAdapter(QrCodeStyle)
 _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")

@@ -134,7 +134,7 @@ function isReading() {
 
 // Refresh the clicks only while somebody looks at them, and not while this would disturb them.
 function mayRefresh() {
-  if (clicks().querySelector("progress")) return !document.hidden; // they have not been loaded yet
+  if (clicks().querySelector("progress")) return !document.hidden; // the clicks have not been loaded yet
   return isUpdating() && !isReading() && !clicks().querySelector(":focus-visible");
 }
 
