@@ -24,7 +24,7 @@ from tests.local_servers.postgresql import Postgresql
 from tests.local_servers.rabbitmq import Rabbitmq
 from tests.local_servers.redis import Redis
 from tests.local_servers.waiting import wait_until
-from urlshortener.database.postgresql import WRITE_SECONDS
+from urlshortener.database.postgresql import WRITE_CONNECTIONS, WRITE_SECONDS
 
 _REDIRECTS_A_SECOND = 200
 _DOWN_SECONDS = float(os.environ.get("DOWN_SECONDS", "1"))
@@ -185,8 +185,7 @@ async def test_a_create_gets_a_503_within_8_s_if_the_database_hangs_and_is_compl
 ) -> None:
     system, postgresql, *_ = servers
     async with httpx.AsyncClient(headers=WITH_KEY, base_url=system.shortener, timeout=15) as client:
-        create_link(system)  # opens a database connection, so that the next create waits for its response
-        await asyncio.to_thread(postgresql.pause)
+        await _pause_with_open_connections(system, postgresql)
         try:
             started = time.monotonic()
             answer = await _create(client, "waiting")
@@ -201,8 +200,7 @@ async def test_a_create_gets_a_503_within_8_s_if_the_database_hangs_and_is_compl
 async def test_a_create_is_completed_after_the_client_has_disconnected(servers: Servers) -> None:
     system, postgresql, *_ = servers
     async with httpx.AsyncClient(headers=WITH_KEY, base_url=system.shortener, timeout=15) as client:
-        create_link(system)
-        await asyncio.to_thread(postgresql.pause)
+        await _pause_with_open_connections(system, postgresql)
         try:
             request = asyncio.create_task(_create(client, "cancelled"))
             await asyncio.sleep(0.5)
@@ -230,6 +228,17 @@ def test_a_process_starts_with_a_full_redis_and_deletes_breakdowns(own_redis: Re
             within_seconds=20,
         )
         assert access_count(system, code) == 1
+
+
+async def _pause_with_open_connections(system: System, postgresql: Postgresql) -> None:
+    """Pause the database, so that the next create sends its statements and then waits for the response.
+
+    An earlier test may have left closed connections in the pool. With one of those, the create would fail to reconnect
+    instead. The pool uses its connections in turn, so each link that is created here replaces one of them.
+    """
+    for _ in range(WRITE_CONNECTIONS):
+        create_link(system)
+    await asyncio.to_thread(postgresql.pause)
 
 
 async def _create(client: httpx.AsyncClient, code: str) -> httpx.Response:
