@@ -99,7 +99,7 @@ async def test_the_migrations_create_the_tables_that_schema_py_defines(empty_dat
 
 
 def _is_comparable(_: object, name: str | None, *__: object) -> bool:
-    """Exclude indexes that only SQLite has, and indexes of expressions, which Alembic cannot compare."""
+    """Exclude the search indexes, and indexes of expressions, which Alembic cannot compare."""
     return name not in ("links_lookup_code", "links_tags") and not (name or "").startswith("links_search")
 
 
@@ -123,6 +123,21 @@ async def test_existing_codes_that_differ_only_in_case_keep_their_links(empty_da
         assert {code: link.code for code, link in together.items()} == found
         assert await store.find_case_variants() == {"CAT", "Cat", "Dog"}
         assert await store.delete("Dog", later())
+
+
+async def test_existing_links_are_added_to_the_index_of_tags(empty_database: EmptyDatabase) -> None:
+    async def create(connection: AsyncConnection) -> None:
+        await connection.run_sync(migrations.upgrade_to, "0019")
+        for code, tags in (("cat", ("pet", 'größe "7"')), ("dog", ("pet",)), ("fox", ())):
+            values = {"id": draft().id, "code": code, "target": "https://example.com/", "tags": tags}
+            await connection.execute(sa.insert(links).values(**values, created_at=NOW, updated_at=NOW, touched_at=NOW))
+
+    await empty_database.do(create)
+    await empty_database.migrate()
+    indexed = await empty_database.do(
+        lambda connection: connection.scalars(sa.text("SELECT tag FROM links_search_tags"))
+    )
+    assert sorted(indexed) == ['größe "7"', "pet", "pet"]
 
 
 async def test_a_link_with_an_empty_expired_url_is_repaired(empty_database: EmptyDatabase) -> None:

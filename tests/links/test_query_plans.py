@@ -176,8 +176,12 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
     await store.page(100, selection=LinkFilter("example", space=FIRST_SPACE), sort=CLICKS)
     assert "link_clicks_most" in await database.plan(-1)
     await database.long_transaction(lambda connection: connection.execute(_TAG_FIRST_LINKS))
-    await store.page(100, selection=LinkFilter(tag="common", space=FIRST_SPACE), sort=CLICKS)
-    assert "link_clicks_most" in await database.plan(-1)
+    # The sample suggests that this tag is common, but the most clicked links do not have it.
+    for position, expected in ((-2, "link_clicks_most"), (-1, "Sort|TEMP B-TREE")):
+        await store.page(100, selection=LinkFilter(tag="common", space=FIRST_SPACE), sort=CLICKS)
+        assert re.search(expected, await database.plan(position))
+    await store.page(100, selection=LinkFilter(tag="common", space=FIRST_SPACE))  # only old links have the tag
+    assert "links_search_tags" in await database.plan(-1)
     await store.page(100, selection=LinkFilter(created_before=later(50), space=FIRST_SPACE), sort="changed")
     assert "links_created" in await database.plan(-1)
     await store.count(LinkFilter("example", space=FIRST_SPACE), limit=1_000)

@@ -40,7 +40,7 @@ from urlshortener.errors import (
     KeyReused,
     StoreUnavailable,
 )
-from urlshortener.links import sql_repository
+from urlshortener.links import sql_lists
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import IF_NONE, PURGED_TARGET, Change, ClickTotal, Draft, Link
 from urlshortener.links.selection import LinkFilter, LinkPage
@@ -605,6 +605,11 @@ async def test_pages_contain_every_link_once_newest_first_without_deleted_links(
     assert [link.code for link in seen] == [new.code for new in reversed(expected)]
 
 
+def _scan_for_every_term(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Search for texts, tags and domains without their indexes, as if most links had them."""
+    monkeypatch.setattr(sql_lists._Sample, "terms_above", lambda sample, _: frozenset(sample.candidates))
+
+
 @pytest.fixture
 async def shop(store: SqlLinkRepository) -> SqlLinkRepository:
     """Links with different targets, titles, tags and states."""
@@ -661,17 +666,17 @@ async def test_links_are_listed_and_counted_by_filter(
     assert [link.code for link in (await shop.page(10, selection=selection)).links] == codes.split()
     assert await shop.count(selection) == len(codes.split())
     assert await shop.count(selection, limit=2) == min(2, len(codes.split()))
-    monkeypatch.setattr("urlshortener.links.sql_selection._SAMPLE_SIZE", 0)  # so every word is searched without index
+    _scan_for_every_term(monkeypatch)
     assert [link.code for link in (await shop.page(10, selection=selection)).links] == codes.split()
     assert await shop.count(selection) == len(codes.split())
-    monkeypatch.setattr("urlshortener.links.sql_repository._MAX_SORTED", 0)  # so every filter seems to match many links
+    monkeypatch.setattr(sql_lists, "_MANY", 0)  # so every filter seems to match many links
     assert await shop.count(selection) == len(codes.split())
 
 
 async def test_old_links_with_an_expired_url_do_not_hide_links_to_the_same_domain(
     store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("urlshortener.links.sql_repository._NEWEST_MATCHES", 1)
+    monkeypatch.setattr(sql_lists, "_NEWEST", 1)
     url = "https://evil.example/"
     for number, code in enumerate(("ant", "bee")):
         await store.add_many([draft(code, expired_url=url, created_at=later(number))])
@@ -702,7 +707,7 @@ async def test_links_to_a_domain_and_its_subdomains_are_found(store: SqlLinkRepo
 async def test_a_search_continues_after_the_newest_matches(
     store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sql_repository, "_NEWEST_MATCHES", 5)
+    monkeypatch.setattr(sql_lists, "_NEWEST", 5)
     monkeypatch.setattr(sqlite, "_MAX_DISORDER", 2)
     drafts = [replace(draft(f"code-{n}", tags=("a",) * (n % 3 > 0)), created_at=later(n // 2)) for n in range(40)]
     for each in drafts:
@@ -720,7 +725,7 @@ async def test_a_search_continues_after_the_newest_matches(
 async def test_a_search_skips_none_of_the_links_that_were_created_together(
     store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, selection: LinkFilter
 ) -> None:
-    monkeypatch.setattr(sql_repository, "_NEWEST_MATCHES", 3)
+    monkeypatch.setattr(sql_lists, "_NEWEST", 3)
     await store.add_many([draft(f"code-{n}", id=UUID(int=9 - n), tags=("sale",)) for n in range(5)])
     assert [link.code for link in (await store.page(2, selection=selection)).links] == ["code-0", "code-1"]
 
@@ -728,7 +733,7 @@ async def test_a_search_skips_none_of_the_links_that_were_created_together(
 async def test_a_search_with_a_quotation_mark_skips_no_links(
     store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sql_repository, "_NEWEST_MATCHES", 4)
+    monkeypatch.setattr(sql_lists, "_NEWEST", 4)
     await store.add_many([draft(f"tag-{n}", tags=('24" screen',), created_at=later(n)) for n in range(5)])
     await store.add_many([draft(f"title-{n}", title='24" screen', created_at=later(n)) for n in range(5, 10)])
     page = await store.page(5, selection=LinkFilter('24" screen'))
@@ -743,11 +748,12 @@ async def test_the_search_index_follows_changes(shop: SqlLinkRepository) -> None
         assert [link.code for link in (await shop.page(10, selection=LinkFilter(tag=tag))).links] == codes
 
 
-@pytest.mark.parametrize("sample_size", [0, 200], ids=["as a common tag", "as a rare tag"])
+@pytest.mark.parametrize("is_common", [True, False], ids=["as a common tag", "as a rare tag"])
 async def test_a_tag_does_not_match_parts_of_other_tags(
-    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, sample_size: int
+    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, is_common: bool
 ) -> None:
-    monkeypatch.setattr("urlshortener.links.sql_selection._SAMPLE_SIZE", sample_size)
+    if is_common:
+        _scan_for_every_term(monkeypatch)
     tags = ["sale", 'a"sale', 'sale"', '["sale"]', "sale\\", "s_le", "s%", "sales", "セール", "sa/le"]
     await store.add_many([draft(f"only{n}", tags=(tag,)) for n, tag in enumerate(tags)])
     await store.add_many([draft(f"last{n}", tags=("!", tag)) for n, tag in enumerate(tags)])
@@ -766,7 +772,7 @@ async def test_only_the_beginning_of_a_target_is_searched(
 ) -> None:
     await store.add_many([draft(f"ends-{n}", "https://a.example/".ljust(n - 4, "x") + "word") for n in (256, 257)])
     assert await store.count(LinkFilter("word")) == 1
-    monkeypatch.setattr("urlshortener.links.sql_selection._SAMPLE_SIZE", 0)  # so every word is searched without index
+    _scan_for_every_term(monkeypatch)
     assert await store.count(LinkFilter("word")) == await store.count(LinkFilter("WORD")) == 1
 
 

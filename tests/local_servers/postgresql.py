@@ -75,7 +75,8 @@ class Postgresql(Server):
 
     def initialise(self) -> None:
         """Create the data directory and the role `app`. `start` copies an initialised template, which is faster."""
-        options = ["-U", "postgres", "--no-sync", "-E", "UTF8", "--locale=C", "--auth=reject"]
+        locale = "--locale=C", "--lc-ctype=C.UTF-8"  # as in k8s/backing/postgresql/cluster.yaml
+        options = ["-U", "postgres", "--no-sync", "-E", "UTF8", *locale, "--auth=reject"]
         self._run(self._programs / "initdb", *options, "-D", self.data)
         role = f"CREATE ROLE app LOGIN REPLICATION IN ROLE pg_signal_backend PASSWORD '{self.password}'"
         self._run(self._programs / "postgres", "--single", "-F", "-D", self.data, "postgres", stdin=role)

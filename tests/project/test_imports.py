@@ -79,6 +79,8 @@ _DRIVERS = {
         "accounts.sessions",
         "links.sql_changes",
         "links.sql_history",
+        "links.sql_lists",
+        "links.sql_orders",
         "links.sql_repository",
         "links.sql_selection",
         "links.sql_tags",

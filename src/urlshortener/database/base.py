@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol, TypeAlias, TypeVar
 
-from sqlalchemy import BindParameter, Column, ColumnElement, FromClause, Table
+from sqlalchemy import BindParameter, Column, ColumnElement, Table
 from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection
 
@@ -43,6 +43,9 @@ class Database(Protocol):
 
     has_replica: bool
     """Whether `read_replica` may query a different server than `read`."""
+
+    min_share_for_scan: float
+    """If the index of a text or a tag returns this share of all links, checking every link is faster."""
 
     def insert(self, table: Table, columns: Sequence[str]) -> Insert:
         """Return an INSERT statement for any number of rows with these columns. Execute it with `parameters(rows)`."""
@@ -85,18 +88,20 @@ class Database(Protocol):
 
         By default, all links are searched with an index, which is slow if many of them match. `newest` limits the
         search to about this number of links, beginning with the newest. Links created after `before` may be skipped.
+        Without `newest`, do not sort by an indexed column: PostgreSQL might then check every link in that order.
         """
         ...
 
-    def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
-        """Like `link_contains`, for an ASCII word, but checks each row. `rows` has the columns of a link."""
+    def row_contains(self, text: str) -> ColumnElement[bool]:
+        """Like `link_contains`, but checks each link. This is several times faster if `has_only_ascii_case(text)`."""
+        ...
+
+    def is_search_candidate(self, text: str) -> ColumnElement[bool]:
+        """Return roughly the condition that `link_contains` has to read a link, even if it then does not match."""
         ...
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
-        """Return the condition that a link has this tag. See `link_contains` for the other arguments.
-
-        Without `newest`, do not sort by an indexed column: PostgreSQL might then check every link in that order.
-        """
+        """Return the condition that a link has this tag. See `link_contains` for the other arguments."""
         ...
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:

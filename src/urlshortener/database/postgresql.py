@@ -18,7 +18,6 @@ from typing import Any, NoReturn, TypeVar
 from sqlalchemy import (
     BindParameter,
     ColumnElement,
-    FromClause,
     Select,
     Table,
     Text,
@@ -28,12 +27,15 @@ from sqlalchemy import (
     case,
     cast,
     collate,
+    column,
     func,
     literal,
     literal_column,
     or_,
     select,
+    table,
     text,
+    true,
     type_coerce,
 )
 from sqlalchemy.dialects import postgresql
@@ -59,7 +61,17 @@ from urlshortener.database.postgresql_connect import (
     sqlstate,
 )
 from urlshortener.database.postgresql_listen import CHANNEL, NotificationListener
-from urlshortener.database.schema import HAS_TAGS, SEARCHED_LENGTH, UtcTime, links, searched_text, without_index
+from urlshortener.database.schema import (
+    HAS_TAGS,
+    SEARCHED_LENGTH,
+    SEARCHED_TEXT,
+    START_OF_TARGET,
+    UtcTime,
+    has_only_ascii_case,
+    links,
+    searched_text,
+    without_index,
+)
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
@@ -76,6 +88,8 @@ from urlshortener.telemetry import (
 
 Item = TypeVar("Item")
 T = TypeVar("T")
+
+_tags = table("links_search_tags", column("tag"), column("created_at", UtcTime()), column("link"))  # see migration 0023
 
 PREPARE_SECONDS = 1.5  # time limit for the statements that SQLAlchemy sends on each new connection
 ACQUIRE_SECONDS = 1.0
@@ -107,6 +121,10 @@ SLOW_READ_SETTINGS = {**READ_SETTINGS, "statement_timeout": "4s", "plan_cache_mo
 _REPLAYED = text(
     "SELECT pg_last_wal_replay_lsn() - '0/0'::pg_lsn WHERE pg_is_in_recovery() AND EXISTS (TABLE pg_stat_wal_receiver)"
 )
+
+_WORD = re.compile(r"[^\W_]+")
+_WORD_START, _WORD_END = "(^|[^[:alnum:]])", "($|[^[:alnum:]])"
+_MAX_WORDS = 24  # PostgreSQL caches only 32 compiled regular expressions
 
 MIGRATION_LOCK = 7_263_016_405_511_870  # an arbitrary number, which must be the same in all versions
 
@@ -152,6 +170,8 @@ class PostgresqlDatabase:
     There are separate connection pools for writes, reads and replicas, so that commits that hang never block reads.
     """
 
+    min_share_for_scan = 0.35
+
     def __init__(self, servers: Servers, read_servers: Servers | None = None) -> None:
         self.has_replica = read_servers is not None
         limits = {"statement_timeout": "5s", "lock_timeout": "3s", "idle_in_transaction_session_timeout": "10s"}
@@ -195,23 +215,38 @@ class PostgresqlDatabase:
     def link_contains(
         self, text: str, newest: int | None = None, before: datetime | None = None
     ) -> ColumnElement[bool]:
-        contains = _contains(func.lower(collate(searched_text(links), "default")), text)
+        contains = _contains(func.lower(collate(SEARCHED_TEXT, "default")), text)
         return contains if newest is None else _in_newest_links(contains, newest, before)
 
-    def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
-        # This may be evaluated for every link, so it avoids two slow operations: joining texts, and `substr`.
-        target, tags = rows.c.target, type_coerce(rows.c.tags, Text)
-        is_short = func.octet_length(target) <= SEARCHED_LENGTH
-        start = case((is_short, target), else_=func.substr(target, 1, SEARCHED_LENGTH))
-        fields = start, rows.c.title, func.nullif(tags, "[]"), rows.c.code
-        in_any_case = (func.strpos(func.lower(collate(field, "C")), word.lower()) > 0 for field in fields)
-        is_in_target = and_(is_short, target.contains(word, autoescape=True))  # faster than converting the case
-        return without_index(or_(is_in_target, *in_any_case))
+    def row_contains(self, text: str) -> ColumnElement[bool]:
+        if not has_only_ascii_case(text):
+            return without_index(self.link_contains(text))
+        # This may be evaluated for every link, so it avoids two slow operations: `substr`, and the rules of a locale.
+        is_short = func.octet_length(links.c.target) <= SEARCHED_LENGTH
+        searched = searched_text(case((is_short, links.c.target), else_=START_OF_TARGET))
+        is_in_target = and_(is_short, links.c.target.contains(text, autoescape=True))  # faster than converting the case
+        return without_index(or_(is_in_target, func.strpos(func.lower(collate(searched, "C")), text.lower()) > 0))
+
+    def is_search_candidate(self, text: str) -> ColumnElement[bool]:
+        # pg_trgm only indexes words. So a search for `com/news` reads every link in which one word ends with `com`, and
+        # another one begins with `news`.
+        patterns = [
+            (_WORD_START if word.start() else "") + word[0].lower() + (_WORD_END if word.end() < len(text) else "")
+            for word in _WORD.finditer(text)
+        ]
+        searched = func.lower(collate(SEARCHED_TEXT, "default"))
+        return and_(true(), *map(searched.regexp_match, patterns[-_MAX_WORDS:]))
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
-        items = func.jsonb_build_array(literal(tag, Text))
-        has_tag = and_(HAS_TAGS, cast(links.c.tags, postgresql.JSONB).contains(items))
-        return has_tag if newest is None else _in_newest_links(has_tag, newest, before)
+        if newest is None:
+            items = func.jsonb_build_array(literal(tag, Text))
+            return and_(HAS_TAGS, cast(links.c.tags, postgresql.JSONB).contains(items))
+        tagged = select(_tags.c.link).where(_tags.c.tag == tag)
+        if before is not None:
+            tagged = tagged.where(_tags.c.created_at <= before)
+        tagged = tagged.order_by(_tags.c.created_at.desc(), _tags.c.link.desc()).limit(newest)
+        # With IN, PostgreSQL could repeat the subquery for each link if it has no statistics yet.
+        return links.c.id == any_(func.array(tagged.scalar_subquery()))
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:
         return condition  # PostgreSQL has statistics

@@ -6,7 +6,6 @@ nullable or have a default, and a column may only be dropped if the previous ver
 
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
-from functools import cache
 from typing import Any
 
 import msgspec
@@ -17,7 +16,6 @@ from sqlalchemy import (
     ColumnElement,
     DateTime,
     Dialect,
-    FromClause,
     Index,
     Integer,
     LargeBinary,
@@ -180,20 +178,28 @@ SEARCHED_LENGTH = 256
 """How many characters of a target are searched. The search indexes depend on this number."""
 
 
-@cache
-def searched_text(rows: FromClause) -> ColumnElement[str]:
-    """Return an SQL expression for the searchable text of a link: its code, title, tags and target.
+START_OF_TARGET = func.substr(links.c.target, literal_column("1"), literal_column(str(SEARCHED_LENGTH)))
 
-    `rows` has the columns of a link. The search indexes contain the same expression (migrations 0010 and 0022).
-    """
+
+def searched_text(start_of_target: ColumnElement[str]) -> ColumnElement[str]:
+    """Return an SQL expression for the searchable text of a link: its code, title, tags and target."""
     return Grouping(  # without the parentheses, a collation would only apply to the last part
-        rows.c.code.concat(_SPACE)
-        .concat(func.coalesce(rows.c.title, _SPACE))
+        links.c.code.concat(_SPACE)
+        .concat(func.coalesce(links.c.title, _SPACE))
         .concat(_SPACE)
-        .concat(type_coerce(rows.c.tags, Text))
+        .concat(type_coerce(links.c.tags, Text))
         .concat(_SPACE)
-        .concat(func.substr(rows.c.target, literal_column("1"), literal_column(str(SEARCHED_LENGTH))))
+        .concat(start_of_target)
     )
+
+
+SEARCHED_TEXT = searched_text(START_OF_TARGET)
+"""The search indexes contain the same expression (migrations 0010 and 0022)."""
+
+
+def has_only_ascii_case(searched: str) -> bool:
+    """Whether only ASCII letters in a text have an upper and a lower case. This is also true for Japanese."""
+    return all(character.isascii() or character.lower() == character.upper() for character in searched)
 
 
 def without_index(condition: ColumnElement[bool]) -> ColumnElement[bool]:

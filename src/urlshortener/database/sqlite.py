@@ -24,7 +24,6 @@ from sqlalchemy import (
     Column,
     ColumnElement,
     Connection,
-    FromClause,
     Table,
     TextClause,
     and_,
@@ -45,7 +44,7 @@ from sqlalchemy.pool import ConnectionPoolEntry
 from urlshortener.database import migrations
 from urlshortener.database.base import ChangeListener, RowRefused, columns_of
 from urlshortener.database.migrations import MigrationOutcome
-from urlshortener.database.schema import TextList, UtcTime, links, searched_text
+from urlshortener.database.schema import SEARCHED_TEXT, TextList, UtcTime, has_only_ascii_case, links
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import ConfigError, OutcomeUnknown, StoreUnavailable
@@ -116,6 +115,7 @@ class SqliteDatabase:
     """
 
     has_replica = False
+    min_share_for_scan = 0.6
 
     def __init__(self, path: Path, *, is_shared: bool = False) -> None:
         _make_folder(path)
@@ -143,8 +143,13 @@ class SqliteDatabase:
         phrase = '"{}"'.format(text.replace('"', '""'))
         return _is_among(_search.c.rowid, _search.c.links_search.match(phrase), newest, before)
 
-    def row_contains_word(self, rows: FromClause, word: str) -> ColumnElement[bool]:
-        return searched_text(rows).contains(word, autoescape=True)
+    def row_contains(self, text: str) -> ColumnElement[bool]:
+        if has_only_ascii_case(text):  # LIKE only ignores the case of ASCII letters
+            return SEARCHED_TEXT.contains(text, autoescape=True)
+        return SEARCHED_TEXT.bool_op("GLOB")(f"*{''.join(map(_in_any_case, text))}*")
+
+    def is_search_candidate(self, text: str) -> ColumnElement[bool]:
+        return self.row_contains(text)
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
         return _is_among(_tags.c.link, _tags.c.tag == tag, newest, before)
@@ -350,6 +355,14 @@ def _enable_wal(cursor: Any) -> None:
                 raise
             time.sleep(0.01)
     cursor.execute("PRAGMA journal_mode=WAL")
+
+
+def _in_any_case(character: str) -> str:
+    """Return a GLOB pattern that matches a character in upper and lower case."""
+    upper = character.upper()
+    cases = {character, upper, character.lower(), upper.lower(), *("ς" if upper == "Σ" else "")}
+    single = sorted(case for case in cases if len(case) == 1)  # the upper case of ß has two letters
+    return f"[{''.join(single)}]" if len(single) > 1 or character in "*?[" else character
 
 
 def _is_among(

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any, TypeVar
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Row, Select, and_, case, delete, func, select, tuple_, update
+from sqlalchemy import ColumnElement, Row, and_, case, delete, func, select, tuple_, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.clock import utc_now
@@ -29,22 +29,11 @@ from urlshortener.links.bulk_change import BulkChange, TagCount
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
-from urlshortener.links.selection import ACTIVE, ALL, CHANGED, CREATED, DELETED, LinkFilter, LinkPage, PageCursor
+from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.sql_changes import lock_links, tag_counts_statement, write_links
 from urlshortener.links.sql_history import read_history, record_changes
-from urlshortener.links.sql_selection import (
-    IS_NOT_DELETED,
-    IS_RESTORABLE,
-    NO_COMMON_TERMS,
-    CommonTerms,
-    common_tag_statement,
-    common_text_statement,
-    conditions_of,
-    count_statement,
-    page_statements,
-    scanning_count_statement,
-    sorting_statement,
-)
+from urlshortener.links.sql_lists import SqlLinkLists
+from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE, FilterConditions
 from urlshortener.links.sql_tags import delete_tag, insert_tag, read_tags
 from urlshortener.links.target_url import is_safe_location
 from urlshortener.messages import Message
@@ -54,9 +43,6 @@ AnyRow = Row[*tuple[Any, ...]]
 Result = TypeVar("Result")
 
 KEY_LIFETIME = timedelta(days=30)
-_NEWEST_MATCHES = 2_000  # how many of the newest links are searched before all links are searched
-_NEWEST_COMMON_MATCHES = 200  # tried first for a common text, because SQLite sorts all matches that it finds
-_MAX_SORTED = 20_000  # if more links match a filter, it is faster to read the links in the order of an index
 MAX_RANDOM_CODES = 8  # how many random codes to try for a link, before an error is returned
 
 
@@ -78,6 +64,7 @@ class SqlLinkRepository:
         self._database = database
         self._random_code = random_code
         self._now = now
+        self._lists = SqlLinkLists(database, now)
         self._upsert_keys = _upsert_keys(database)
         self._insert_links = _insert_links(database)
 
@@ -342,7 +329,7 @@ class SqlLinkRepository:
             if not changed:
                 return locked
             # These links have changed since the page was read, so they may no longer match.
-            conditions = conditions_of(self._database, selection, self._now())
+            conditions = FilterConditions(self._database, selection, self._now()).all()
             is_changed = self._database.any_of(links.c.code, changed)
             matching = {row[0] for row in await _all(connection, select(links.c.code).where(is_changed, *conditions))}
             return [link for link in locked if link.code in matching or link.code not in changed]
@@ -403,14 +390,7 @@ class SqlLinkRepository:
         return int(count)
 
     async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:
-        selection = LinkFilter(tag=tag, space=space)
-        for newest in (limit, None):  # if many links have the tag, a search in the newest links is faster
-            conditions = conditions_of(self._database, selection, self._now(), newest)
-            statement = select(links.c.code).where(*conditions).limit(limit)
-            rows = await self._database.read_slowly(partial(_all, statement=statement))
-            if rows:
-                return [row[0] for row in rows]
-        return []
+        return await self._lists.find_tagged(tag, limit, space)
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         statement = tag_counts_statement(self._database, limit, space)
@@ -420,83 +400,14 @@ class SqlLinkRepository:
     async def page(
         self, limit: int, after: PageCursor | None = None, selection: LinkFilter = ALL, sort: str = CREATED
     ) -> LinkPage:
-        has_filter = dataclasses.replace(selection, space=None) != ALL
-        read = self._database.read_slowly if has_filter or sort != CREATED else self._database.read
-        common = await self._common_terms(selection)
-        steps: Sequence[int | None] = (None,)
-        if selection.is_search and sort == CREATED:
-            # If many links match a search, the newest links contain enough of them to fill a page.
-            steps = (_NEWEST_MATCHES, None)
-            if common.text and after is None and limit < _NEWEST_COMMON_MATCHES:
-                steps = (_NEWEST_COMMON_MATCHES, *steps)
-        has_few = has_filter and sort != CREATED and not selection.is_search and await self._has_few_matches(selection)
-        has_rare_tag = selection.tag is not None and not common.tag
-        rows: list[AnyRow] = []
-        for newest in steps:
-            scanned = common if newest is None else NO_COMMON_TERMS
-            conditions = conditions_of(self._database, selection, self._now(), newest, after, common=scanned)
-            query = conditions, sort, after, limit + 1  # one more, to detect another page
-            sorts_matches = has_few or (has_rare_tag and newest is None)
-            rows = []
-            for statement in [sorting_statement(*query)] if sorts_matches else page_statements(*query):
-                if len(rows) <= limit:
-                    rows += await read(partial(_all, statement=statement))
-            if len(rows) > limit:
-                break
-        links = [_link(row[:-1]) for row in rows[:limit]]
-        if len(rows) <= limit:
-            return LinkPage(_safe(links), None)
-        unique = links[-1].id if sort in (CREATED, CHANGED) else links[-1].code
-        return LinkPage(_safe(links), PageCursor(rows[limit - 1][-1], unique))
+        page = await self._lists.page(limit, after, selection, sort)
+        return LinkPage(_safe(page.links), page.next)
 
     async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
-        conditions = conditions_of(self._database, selection, self._now(), common=await self._common_terms(selection))
-        statement = select(links.c.code).where(*conditions).limit(limit)
-        return [row[0] for row in await self._database.read_slowly(partial(_all, statement=statement))]
-
-    async def _has_few_matches(self, selection: LinkFilter) -> bool:
-        return await self.count(selection, _MAX_SORTED) < _MAX_SORTED
+        return await self._lists.find_codes(selection, limit)
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
-        common = await self._common_terms(selection)
-        needs_index = (selection.text and not common.text) or (selection.tag and not common.tag) or selection.domain
-        if limit is None and not needs_index and await self._needs_scan(selection):
-            return await self._count_by_scanning(selection, common)
-        for newest in (_NEWEST_MATCHES, None) if needs_index and limit else (None,):
-            conditions = conditions_of(self._database, selection, self._now(), newest, common=common)
-            (row,) = await self._database.read_slowly(partial(_all, statement=count_statement(conditions, limit)))
-            if row[0] == limit:
-                break
-        return int(row[0])
-
-    async def _needs_scan(self, selection: LinkFilter) -> bool:
-        """Whether an exact count should check every link. The text and the tag, if any, must be common."""
-        if selection.state is None:
-            return bool(selection.text)
-        if selection.state == ACTIVE:  # this state has no index
-            return True
-        if selection.state == DELETED:  # the index that a scan reads has no deleted links
-            return False
-        return not await self._has_few_matches(dataclasses.replace(selection, text="", tag=None))
-
-    async def _count_by_scanning(self, selection: LinkFilter, common: CommonTerms) -> int:
-        now, any_state = self._now(), dataclasses.replace(selection, state=None)
-        conditions = conditions_of(self._database, any_state, now, common=common)
-        statement = scanning_count_statement(conditions, selection.state, now)
-        ((count,),) = await self._database.read_slowly(partial(_all, statement=statement))
-        return int(count)
-
-    async def _common_terms(self, selection: LinkFilter) -> CommonTerms:
-        return CommonTerms(
-            text=await self._is_common(common_text_statement(self._database, selection.text)),
-            tag=selection.tag is not None and await self._is_common(common_tag_statement(selection.tag)),
-        )
-
-    async def _is_common(self, statement: Select[Any] | None) -> bool:
-        if statement is None:
-            return False
-        ((is_common,),) = await self._database.read_slowly(partial(_all, statement=statement))
-        return bool(is_common)
+        return await self._lists.count(selection, limit)
 
     async def clicks(self, codes: Collection[str]) -> Mapping[str, ClickTotal]:
         columns = link_clicks.c.code, link_clicks.c.clicks, link_clicks.c.last_click_at

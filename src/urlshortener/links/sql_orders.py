@@ -1,0 +1,97 @@
+"""Builds the SQL statements that read links in the order of a list.
+
+Each row consists of the columns of a Link and the value by which the list is sorted.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from typing import Any
+
+from sqlalchemy import ColumnElement, FromClause, Select, exists, func, literal, select, tuple_
+
+from urlshortener.database.base import columns_of
+from urlshortener.database.schema import UtcTime, link_clicks, links
+from urlshortener.links.link import Link
+from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LAST_CLICK, PageCursor
+from urlshortener.links.sql_selection import IS_NOT_DELETED, Conditions
+
+_COLUMNS = columns_of(Link, links)
+_NEVER = datetime(1970, 1, 1, tzinfo=UTC)
+_HAS_SAME_CODE = links.c.code == link_clicks.c.code
+
+# The columns by which a list is sorted. The second one makes the order unique.
+_ORDERS: dict[str, tuple[ColumnElement[Any], ColumnElement[Any]]] = {
+    CREATED: (links.c.created_at, links.c.id),
+    CHANGED: (links.c.updated_at, links.c.id),
+    CLICKS: (link_clicks.c.clicks, link_clicks.c.code),
+    LAST_CLICK: (link_clicks.c.last_click_at, link_clicks.c.code),
+}
+_WITHOUT_CLICKS: dict[str, ColumnElement[Any]] = {CLICKS: literal(0), LAST_CLICK: literal(_NEVER, UtcTime())}
+
+
+@dataclass(frozen=True, slots=True)
+class IndexRange:
+    """A range of an index that has links in the order of a list. It is read backwards."""
+
+    key: Sequence[ColumnElement[Any]]  # the columns of the index
+    bounds: Conditions  # need no other table than that of the index
+    rows: Select[Any]
+
+    def select_links(self, conditions: Conditions, limit: int) -> Select[Any]:
+        return self._in_order(self.rows).where(*conditions).limit(limit)
+
+    def select_key(self, position: int) -> Select[Any]:
+        """Select the key of the entry at this position. The result has no row if the range is shorter."""
+        return self._in_order(select(*self.key)).offset(position).limit(1)
+
+    def starting_after(self, *key: object) -> "IndexRange":
+        return replace(self, bounds=[*self.bounds, tuple_(*self.key) < key])
+
+    def ending_before(self, *key: object) -> "IndexRange":
+        return replace(self, bounds=[*self.bounds, tuple_(*self.key) > key])
+
+    def _in_order(self, statement: Select[Any]) -> Select[Any]:
+        return statement.where(*self.bounds).order_by(*(column.desc() for column in self.key))
+
+
+def index_ranges(sort: str, after: PageCursor | None, *, deleted: bool = False) -> Sequence[IndexRange]:
+    """Return the ranges that contain the links after a cursor, in the order of the list.
+
+    A list by clicks has two: the links with clicks, and then all others by code.
+    """
+    key = value, _ = _ORDERS[sort]
+    if sort in (CREATED, CHANGED):
+        every = IndexRange(key, [~IS_NOT_DELETED if deleted else IS_NOT_DELETED], select(*_COLUMNS, value))
+        return [every if after is None else every.starting_after(after.value, after.link)]
+    none = _WITHOUT_CLICKS[sort]
+    has_clicks = value > none  # a link that only bots followed has a row with 0 clicks
+    followed = IndexRange(key, [has_clicks], select(*_COLUMNS, value).join_from(links, link_clicks, _HAS_SAME_CODE))
+    others = IndexRange([links.c.code], [], select(*_COLUMNS, none).where(~exists().where(_HAS_SAME_CODE, has_clicks)))
+    if after is None:
+        return [followed, others]
+    if after.value in (0, _NEVER):
+        return [others.starting_after(after.link)]
+    return [followed.starting_after(after.value, after.link), others]
+
+
+def sorting_statement(
+    conditions: Conditions, sort: str, after: PageCursor | None, limit: int, *, is_rare: bool
+) -> Select[Any]:
+    """Return a statement that finds all matches first, and then sorts them. `is_rare` says that few links match."""
+    rows: FromClause = links
+    value, unique = _ORDERS[sort]
+    if sort in _WITHOUT_CLICKS:
+        unique = links.c.code
+        if is_rare:  # for a join, PostgreSQL would read the clicks of all links
+            value = select(value).where(_HAS_SAME_CODE).scalar_subquery()
+        else:
+            rows = links.outerjoin(link_clicks, _HAS_SAME_CODE)
+    value = func.coalesce(value, _WITHOUT_CLICKS.get(sort))  # no index has this order
+    if after is not None:
+        conditions = [*conditions, tuple_(value, unique) < (after.value, after.link)]
+    # Sorting only the keys is about twice as fast as sorting whole rows.
+    keys = select(sorted_by := value.label("value"), unique.label("link")).select_from(rows).where(*conditions)
+    first = keys.order_by(sorted_by.desc(), unique.desc()).limit(limit).subquery()
+    page = select(*_COLUMNS, first.c.value).join_from(first, links, unique == first.c.link)
+    return page.order_by(first.c.value.desc(), first.c.link.desc())

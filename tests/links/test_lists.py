@@ -1,0 +1,143 @@
+"""A list has the same links in the same order, whichever queries are chosen for it."""
+
+import random
+from collections.abc import AsyncIterator, Callable, Sequence
+from dataclasses import dataclass
+from itertools import product
+from pathlib import Path
+from typing import Any
+from uuid import UUID
+
+import pytest
+import sqlalchemy as sa
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from tests.links.stores import NOW, draft, later, migrated_database, migrated_file, opened
+from urlshortener.analytics.link_clicks import LinkClicks
+from urlshortener.analytics.repository import LinkStats
+from urlshortener.database import sqlite
+from urlshortener.database.schema import links
+from urlshortener.database.sqlite import SqliteDatabase
+from urlshortener.links import sql_lists
+from urlshortener.links.link import Change, Link
+from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LAST_CLICK, SORTS, LinkFilter
+from urlshortener.links.sql_repository import SqlLinkRepository
+from urlshortener.links.sql_selection import FilterConditions
+
+_LINKS = 48
+_TITLES = None, "Summer SALE", "GRÖßE [x]*", "Προσφορές", "夏のセール"
+_FILTERS: Sequence[tuple[LinkFilter, Callable[[Link], bool]]] = (
+    (LinkFilter(tag="often"), lambda link: "often" in link.tags),
+    (LinkFilter(tag="old"), lambda link: "old" in link.tags),
+    (LinkFilter("mer sale"), lambda link: link.title == _TITLES[1]),
+    (LinkFilter("größe [X]*"), lambda link: link.title == _TITLES[2]),
+    (LinkFilter("ΠΡΟΣΦΟΡΈ"), lambda link: link.title == _TITLES[3]),
+    (LinkFilter("セール", tag="often"), lambda link: link.title == _TITLES[4] and "often" in link.tags),
+    (LinkFilter(domain="b.example"), lambda link: "b.example" in link.target),
+    (LinkFilter(state="disabled"), lambda link: not link.enabled),
+    (LinkFilter(created_before=later(9)), lambda link: link.created_at < later(9)),
+    (LinkFilter(tag="often", state="deleted"), lambda link: "often" in link.tags),
+)
+
+
+@dataclass
+class Catalogue:
+    """A repository with random links, and what it should contain."""
+
+    store: SqlLinkRepository
+    links: Sequence[Link]
+    clicks: dict[str, LinkStats]
+
+    def sort_key(self, link: Link, sort: str) -> tuple[Any, Any]:
+        stats = self.clicks.get(link.code)
+        return {
+            CREATED: (link.created_at, link.id),
+            CHANGED: (link.updated_at, link.id),
+            CLICKS: (stats.access_count - stats.bots if stats else 0, link.code),
+            LAST_CLICK: (stats.last_accessed_at if stats else NOW, link.code),
+        }[sort]
+
+    async def read_all_pages(self, size: int, selection: LinkFilter, sort: str) -> list[str]:
+        page = await self.store.page(size, None, selection, sort)
+        codes = [link.code for link in page.links]
+        while page.next is not None:
+            assert len(page.links) == size
+            page = await self.store.page(size, page.next, selection, sort)
+            codes += [link.code for link in page.links]
+        return codes
+
+
+@pytest.fixture(params=["sqlite", "postgresql"])
+async def catalogue(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Catalogue]:
+    """Many links have the same time or number of clicks, so that the second column of each order matters."""
+    dice = random.Random(3)
+    drafts = [
+        draft(
+            f"{dice.choice('abc')}-{number}",
+            dice.choice(["https://a.example/", "https://b.example/", "http://shop.b.example:81/"]),
+            id=UUID(int=dice.getrandbits(128)),
+            created_at=later(number // 3),
+            title=dice.choice(_TITLES),
+            tags=("often",) * (dice.random() < 0.6) + ("old",) * (number < 9),
+        )
+        for number in range(_LINKS)
+    ]
+    clicks = {
+        new.code: LinkStats(new.code, dice.randint(1, 4), 1, 0, later(dice.randint(1, 9)))
+        for new in dice.sample(drafts, _LINKS // 2)
+    }
+    database = await migrated_database(request.param, request, tmp_path)
+    async with opened(SqlLinkRepository(database)) as store:
+        for new in drafts:  # one by one, so that SQLite numbers them in this order
+            await store.add_many([new])
+        for new in dice.sample(drafts, 16):
+            change = dice.choice([Change(enabled=False), Change(tags=("often",)), Change(tags=())])
+            await store.change(new.code, change, later(dice.randint(20, 25)))
+        for new in dice.sample(drafts, 8):
+            await store.delete(new.code, later(30))
+        await LinkClicks(database).save(clicks.values())
+        yield Catalogue(store, list((await store.find_many([new.code for new in drafts])).values()), clicks)
+
+
+@pytest.mark.parametrize(
+    ("estimate", "checked"),
+    [(0.0, 0), (0.05, 5), (1.0, 5), (1.0, 1_000)],
+    ids=["rare", "some links", "common", "common, and all links are checked"],
+)
+async def test_lists_and_totals_do_not_depend_on_the_sample(
+    catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch, estimate: float, checked: int
+) -> None:
+    async def sample(_: object, conditions: FilterConditions) -> sql_lists._Sample:
+        return sql_lists._Sample(estimate, dict.fromkeys(conditions.terms_for_scan, estimate))
+
+    monkeypatch.setattr(sql_lists.SqlLinkLists, "_sample", sample)
+    monkeypatch.setattr(sql_lists, "_MAX_CHECKED", checked)
+    monkeypatch.setattr(sql_lists, "_NEWEST", 8)
+    monkeypatch.setattr(sql_lists, "_NEWEST_IF_COMMON", 5)
+    monkeypatch.setattr(sqlite, "_MAX_DISORDER", 3)
+    for (selection, is_match), sort in product(_FILTERS, SORTS):
+        is_deleted = selection.state == "deleted"
+        matches = [link for link in catalogue.links if is_match(link) and (link.deleted_at is not None) == is_deleted]
+        matches.sort(key=lambda link: catalogue.sort_key(link, sort), reverse=True)
+        expected = [link.code for link in matches]
+        assert expected, selection
+        assert await catalogue.read_all_pages(3, selection, sort) == expected, (selection, sort)
+        if sort == CREATED:
+            assert await catalogue.store.count(selection) == len(expected), selection
+            assert await catalogue.store.count(selection, 4) == min(4, len(expected)), selection
+
+
+@pytest.mark.parametrize("text", ["ΦΟΡΈΣ", "φορέσ", "ÖßE [X", "öße ?x", "öße*x", "öße [^", "é]*", "セール"])
+async def test_sqlite_finds_the_same_texts_with_and_without_its_index(tmp_path: Path, text: str) -> None:
+    database = SqliteDatabase(await migrated_file(tmp_path))
+
+    async def work(connection: AsyncConnection) -> list[set[str]]:
+        conditions = database.link_contains(text), database.row_contains(text)
+        return [set(await connection.scalars(sa.select(links.c.code).where(each))) for each in conditions]
+
+    async with opened(SqlLinkRepository(database)) as store:
+        titles = *_TITLES, "größe ?x öße*x", "größe [^É]*"
+        await store.add_many([draft(f"link-{number}", title=title) for number, title in enumerate(titles)])
+        with_index, without_index = await database.read(work)
+    assert len(with_index) == 1
+    assert without_index == with_index
