@@ -1,9 +1,12 @@
 """Measure the response times of lists and pages with a million links, in SQLite and in PostgreSQL."""
 
 import contextlib
+import random
 import sqlite3
 from collections.abc import Mapping
 from datetime import UTC, datetime
+from typing import Any
+from urllib.parse import urlencode
 
 from bench.harness import cores, links, traffic
 from bench.harness.day_records import QUARTER_HOURS, RECORD, TOP, as_json
@@ -16,12 +19,15 @@ from tests.end_to_end.systems import migrate
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
 from urlshortener.analytics.sqlite.schema import open_file
+from urlshortener.links.selection import MIN_SEARCH_LENGTH
 
 TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
     "A quarter of the links have clicks, and there are 256 tags with about 240 links each. The newest links and those "
     "with the requested tags were followed on 50 past days. In the first view of such a tag, a browser requests the "
     "clicks after the page; without scripts, the page waits for them. Their sums then stay in memory. "
+    "`Different searches` are parts of the code, tags or target of random links. Each of the other rows "
+    "repeats one request. The `slow cases` are those of decisions/0019-finding-links.md; they miss 50 ms. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
     "a second. With SQLite, one process on one core does everything. With PostgreSQL, analytics-service serves the "
     "pages from another core than that of the redirects."
@@ -38,6 +44,7 @@ _FILTERS = {
     "search without a match": "q=giraffe",
     "search that matches every link": "q=newsletter",
     "a tag": f"tag={_TAG}",
+    "a tag of 60,000 old links": "tag=imported",
     "disabled links": "state=disabled",
     "expired links": "state=expired",
 }
@@ -47,6 +54,9 @@ _ORDERS_AND_TOTALS = {
     "last click": "sort=last_click",
     "a tag, most clicks": f"tag={_TAG}&sort=clicks",
     "a tag of 1 link in 8, most clicks": "tag=shop&sort=clicks",
+    "a tag of 1 link in 4, all without clicks, most clicks": "tag=unused&sort=clicks",
+    "a search that matches these links, most clicks": "q=unused&sort=clicks",
+    "a tag of 60,000 old links, last click": "tag=imported&sort=last_click",
     "deleted links, most clicks": "state=deleted&sort=clicks",
     "old links, last changed": "created_before=2026-01-01T00:00:01Z&sort=changed",
     "total of active links": "state=active&total=true",
@@ -56,6 +66,12 @@ _ORDERS_AND_TOTALS = {
     "total of a search that matches every link": "q=newsletter&total=true",
     "total of a search that matches 1 link in 16": "q=page/a&total=true",
 }
+_SLOW_CASES = {
+    "search with 60,000 matches, all old": "q=imported",
+    "search without a match, for words that every link has": "q=com/news",
+    "a common tag and a common text that no link has both": "tag=shop&q=unused",
+}
+_SEARCHES = 400
 _KEEP_DAYS_IN_STATS = """
 INSERT INTO stats.day_values SELECT day, code, json_patch(days.clicks, coalesce(quarter_hours.clicks, '{}'))
 FROM link_days days LEFT JOIN link_quarter_hours quarter_hours USING (code, day);
@@ -83,8 +99,31 @@ def measure(run: Run) -> None:
 def _measure_all(run: Run, database: str, api: Service, pages: Service, count: int) -> None:
     for queries, limit in ((_FILTERS, _FAST_MS), (_ORDERS_AND_TOTALS, _SLOW_MS)):
         _measure(run, f"{database}, API", api, {name: f"/api/v1/urls?{q}" for name, q in queries.items()}, limit)
+    _measure_searches(run, database, api, count)
     _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)
     _measure_first_views(run, database, pages)
+
+
+def _measure_searches(run: Run, database: str, service: Service, count: int) -> None:
+    dice = random.Random(1)
+    with signed_in(service.urls[0]) as client:
+        codes = [traffic.code_of(dice.randint(1, count)) for _ in range(run.scaled(_SEARCHES) + 1)]
+        texts = [_part_of(client.get(f"/api/v1/urls/{code}").json(), dice) for code in codes]
+        time = p95_ms(client, [f"/api/v1/urls?{urlencode({'q': text})}" for text in texts])
+        goal = Goal(_FAST_MS, less_is_better=True)
+        run.figure(f"{database}, API: different searches", "ms, p95", [time], goal=goal, scales=False)
+        for name, query in _SLOW_CASES.items():
+            run.figure(
+                f"{database}, API, slow case: {name}", "ms, p95", [p95_ms(client, [f"/api/v1/urls?{query}"] * 5)]
+            )
+
+
+def _part_of(link: Mapping[str, Any], dice: random.Random) -> str:
+    """Return a random search that finds this link."""
+    field: str = dice.choice([link["code"], link["original_url"], *link["tags"]])
+    length = dice.randint(MIN_SEARCH_LENGTH, min(len(field), 20))
+    start = dice.randint(0, len(field) - length)
+    return field[start : start + length]
 
 
 def _measure_first_views(run: Run, database: str, service: Service) -> None:
@@ -103,6 +142,7 @@ def _pages(count: int) -> Mapping[str, str]:
     return {
         **{name: f"/ui?{query}" for name, query in _FILTERS.items()},
         "most clicks": "/ui?sort=clicks",
+        "a tag of 1 link in 8, most clicks": "/ui?tag=shop&sort=clicks",
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
         "clicks of a tag": f"/ui/tags/{_TAG}",
         "clicks of all links": "/ui/clicks",
@@ -123,7 +163,7 @@ def _with_sqlite(run: Run, count: int) -> Service:
     migrate({"DATA_DIR": str(path.parent)})
     links.fill_sqlite(path, count)
     with contextlib.closing(sqlite3.connect(path)) as connection:
-        connection.executescript(";".join(_tags_and_clicks()))
+        connection.executescript(";".join(_tags_and_clicks(count)))
         open_file(path.with_name("stats.db"), 0)[0].close()
         connection.execute("ATTACH ? AS stats", (str(path.with_name("stats.db")),))
         connection.executescript(_KEEP_DAYS_IN_STATS)
@@ -133,11 +173,11 @@ def _with_sqlite(run: Run, count: int) -> Service:
 def _with_postgresql(run: Run, count: int) -> Mapping[str, str]:
     fresh = run.settings()
     links.fill_postgresql(run.postgresql(), fresh.database, count)
-    run.postgresql().run_sql(*_tags_and_clicks(), "VACUUM ANALYZE", database=fresh.database, limit_seconds=600)
+    run.postgresql().run_sql(*_tags_and_clicks(count), "VACUUM ANALYZE", database=fresh.database, limit_seconds=600)
     return fresh.settings
 
 
-def _tags_and_clicks() -> list[str]:
+def _tags_and_clicks(count: int) -> list[str]:
     """Return statements that work in both databases."""
     today = day_number(datetime.now(UTC).date())
     days = ", ".join(f"({day})" for day in range(today - 59, today - 9))
@@ -153,6 +193,9 @@ def _tags_and_clicks() -> list[str]:
     return [
         """UPDATE links SET tags = '["campaign-' || substr(code, 2, 2) || '"]' WHERE code < '1'""",
         """UPDATE links SET tags = '["shop"]' WHERE code >= '3' AND code < '5'""",
+        """UPDATE links SET tags = '["unused"]' WHERE code >= '8' AND code < 'c'""",
+        """UPDATE links SET tags = '["imported"]' WHERE id IN """
+        f"(SELECT id FROM links WHERE tags = '[]' AND deleted_at IS NULL ORDER BY created_at LIMIT {count * 6 // 100})",
         "UPDATE links SET enabled = false WHERE code >= 'ffff'",
         "INSERT INTO link_clicks (code, clicks, last_click_at) "
         "SELECT code, row_number() OVER (ORDER BY id), created_at FROM links WHERE code < '4'",
