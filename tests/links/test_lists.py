@@ -2,7 +2,7 @@
 
 import random
 from collections.abc import AsyncIterator, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -101,17 +101,20 @@ async def catalogue(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIter
 
 @pytest.mark.parametrize(
     ("estimate", "checked"),
-    [(0.0, 0), (0.05, 5), (1.0, 5), (1.0, 1_000)],
+    [(0.0, 4), (0.05, 9), (1.0, 9), (1.0, 1_000)],
     ids=["rare", "some links", "common", "common, and all links are checked"],
 )
 async def test_lists_and_totals_do_not_depend_on_the_sample(
     catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch, estimate: float, checked: int
 ) -> None:
     async def sample(_: object, conditions: FilterConditions) -> sql_lists._Sample:
-        return sql_lists._Sample(estimate, dict.fromkeys(conditions.terms_for_scan, estimate))
+        narrowed = replace(conditions, indexed_text=conditions.selection.text[-3:])
+        return sql_lists._Sample(narrowed, estimate, dict.fromkeys(conditions.terms_for_scan, estimate))
 
     monkeypatch.setattr(sql_lists.SqlLinkLists, "_sample", sample)
     monkeypatch.setattr(sql_lists, "_MAX_CHECKED", checked)
+    monkeypatch.setattr(sql_lists, "_FIRST_CHECKED", 4)
+    monkeypatch.setattr(sql_lists, "_CHECKED_IF_ALL_MATCH", 12)
     monkeypatch.setattr(sql_lists, "_NEWEST", 8)
     monkeypatch.setattr(sql_lists, "_NEWEST_IF_COMMON", 5)
     monkeypatch.setattr(sqlite, "_MAX_DISORDER", 3)

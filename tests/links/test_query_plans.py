@@ -24,7 +24,6 @@ T = TypeVar("T")
 Work = Callable[[AsyncConnection], Awaitable[T]]
 ROWS = 50_000
 _FIRST_SPACE = LinkFilter(space=FIRST_SPACE)
-_TAG_FIRST_LINKS = sa.update(links).where(links.c.id < UUID(int=200)).values(tags=["common"])  # these are sampled
 _SQLITE_NAMES = {"links_code_key": "sqlite_autoindex_links_2"}  # SQLite numbers the indexes of constraints
 
 
@@ -122,6 +121,11 @@ def _filling(numbers: range) -> Work[None]:
     return work
 
 
+async def _tagging_sampled_links(connection: AsyncConnection) -> None:
+    for count, tags in ((200, ["common"]), (30, ["common", "some"])):  # the links with the lowest ids are sampled
+        await connection.execute(sa.update(links).where(links.c.id < UUID(int=count)).values(tags=tags))
+
+
 async def _analysing(connection: AsyncConnection) -> None:
     await connection.execute(sa.text("ANALYZE"))
 
@@ -175,11 +179,11 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
         assert re.search(index, await database.plan(-1)), selection
     await store.page(100, selection=LinkFilter("example", space=FIRST_SPACE), sort=CLICKS)
     assert "link_clicks_most" in await database.plan(-1)
-    await database.long_transaction(lambda connection: connection.execute(_TAG_FIRST_LINKS))
-    # The sample suggests that this tag is common, but the most clicked links do not have it.
-    for position, expected in ((-2, "link_clicks_most"), (-1, "Sort|TEMP B-TREE")):
-        await store.page(100, selection=LinkFilter(tag="common", space=FIRST_SPACE), sort=CLICKS)
-        assert re.search(expected, await database.plan(position))
+    await database.long_transaction(_tagging_sampled_links)
+    # The most clicked links have neither tag. Reading all clicks only beats sorting if most links have the tag.
+    for tag, expected in (("common", "link_clicks_most"), ("some", "Sort|TEMP B-TREE")):
+        await store.page(100, selection=LinkFilter(tag=tag, space=FIRST_SPACE), sort=CLICKS)
+        assert re.search(expected, await database.plan(-1)), tag
     await store.page(100, selection=LinkFilter(tag="common", space=FIRST_SPACE))  # only old links have the tag
     assert "links_search_tags" in await database.plan(-1)
     await store.page(100, selection=LinkFilter(created_before=later(50), space=FIRST_SPACE), sort="changed")

@@ -47,6 +47,9 @@ class Database(Protocol):
     min_share_for_scan: float
     """If the index of a text or a tag returns this share of all links, checking every link is faster."""
 
+    finds_newest_texts: bool
+    """Whether `link_contains` supports the argument `newest`."""
+
     def insert(self, table: Table, columns: Sequence[str]) -> Insert:
         """Return an INSERT statement for any number of rows with these columns. Execute it with `parameters(rows)`."""
         ...
@@ -86,8 +89,10 @@ class Database(Protocol):
         The code, the title, the tags (as JSON) and the first 256 characters of the target are searched. The text must
         have at least 3 characters.
 
-        By default, all links are searched with an index, which is slow if many of them match. `newest` limits the
-        search to about this number of links, beginning with the newest. Links created after `before` may be skipped.
+        By default, all links are searched with an index, which is slow if many of them match. If `finds_newest_texts`
+        is true, `newest` limits the search to about this number of matches, beginning with the newest. Links created
+        after `before` may then be skipped.
+
         Without `newest`, do not sort by an indexed column: PostgreSQL might then check every link in that order.
         """
         ...
@@ -96,12 +101,16 @@ class Database(Protocol):
         """Like `link_contains`, but checks each link. This is several times faster if `has_only_ascii_case(text)`."""
         ...
 
-    def is_search_candidate(self, text: str) -> ColumnElement[bool]:
-        """Return roughly the condition that `link_contains` has to read a link, even if it then does not match."""
+    def as_indexed(self, text: str) -> str:
+        """Return a text roughly as the index of `link_contains` sees it, before it is split into trigrams."""
         ...
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
-        """Return the condition that a link has this tag. See `link_contains` for the other arguments."""
+        """Return the condition that a link has this tag. It supports the other arguments of `link_contains`."""
+        ...
+
+    def for_large_join(self, column: ColumnElement[str]) -> ColumnElement[str]:
+        """Return an indexed column, with a hint for the query planner that it is joined to very many rows."""
         ...
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:

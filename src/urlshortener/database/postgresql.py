@@ -35,7 +35,6 @@ from sqlalchemy import (
     select,
     table,
     text,
-    true,
     type_coerce,
 )
 from sqlalchemy.dialects import postgresql
@@ -122,9 +121,7 @@ _REPLAYED = text(
     "SELECT pg_last_wal_replay_lsn() - '0/0'::pg_lsn WHERE pg_is_in_recovery() AND EXISTS (TABLE pg_stat_wal_receiver)"
 )
 
-_WORD = re.compile(r"[^\W_]+")
-_WORD_START, _WORD_END = "(^|[^[:alnum:]])", "($|[^[:alnum:]])"
-_MAX_WORDS = 24  # PostgreSQL caches only 32 compiled regular expressions
+_BETWEEN_WORDS = re.compile(r"[\W_]+")
 
 MIGRATION_LOCK = 7_263_016_405_511_870  # an arbitrary number, which must be the same in all versions
 
@@ -171,6 +168,7 @@ class PostgresqlDatabase:
     """
 
     min_share_for_scan = 0.35
+    finds_newest_texts = False  # pg_trgm has no order
 
     def __init__(self, servers: Servers, read_servers: Servers | None = None) -> None:
         self.has_replica = read_servers is not None
@@ -215,8 +213,7 @@ class PostgresqlDatabase:
     def link_contains(
         self, text: str, newest: int | None = None, before: datetime | None = None
     ) -> ColumnElement[bool]:
-        contains = _contains(func.lower(collate(SEARCHED_TEXT, "default")), text)
-        return contains if newest is None else _in_newest_links(contains, newest, before)
+        return _contains(func.lower(collate(SEARCHED_TEXT, "default")), text)
 
     def row_contains(self, text: str) -> ColumnElement[bool]:
         if not has_only_ascii_case(text):
@@ -227,15 +224,9 @@ class PostgresqlDatabase:
         is_in_target = and_(is_short, links.c.target.contains(text, autoescape=True))  # faster than converting the case
         return without_index(or_(is_in_target, func.strpos(func.lower(collate(searched, "C")), text.lower()) > 0))
 
-    def is_search_candidate(self, text: str) -> ColumnElement[bool]:
-        # pg_trgm only indexes words. So a search for `com/news` reads every link in which one word ends with `com`, and
-        # another one begins with `news`.
-        patterns = [
-            (_WORD_START if word.start() else "") + word[0].lower() + (_WORD_END if word.end() < len(text) else "")
-            for word in _WORD.finditer(text)
-        ]
-        searched = func.lower(collate(SEARCHED_TEXT, "default"))
-        return and_(true(), *map(searched.regexp_match, patterns[-_MAX_WORDS:]))
+    @staticmethod
+    def as_indexed(text: str) -> str:
+        return _BETWEEN_WORDS.sub("  ", text.lower())  # pg_trgm ignores everything except letters and digits
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
         if newest is None:
@@ -247,6 +238,9 @@ class PostgresqlDatabase:
         tagged = tagged.order_by(_tags.c.created_at.desc(), _tags.c.link.desc()).limit(newest)
         # With IN, PostgreSQL could repeat the subquery for each link if it has no statistics yet.
         return links.c.id == any_(func.array(tagged.scalar_subquery()))
+
+    def for_large_join(self, column: ColumnElement[str]) -> ColumnElement[str]:
+        return column.concat(literal_column("''"))  # no index has this expression, so PostgreSQL uses a hash join
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:
         return condition  # PostgreSQL has statistics
@@ -327,15 +321,6 @@ class PostgresqlDatabase:
 def _select(item: type, table: Table, key: ColumnElement[str]) -> Select[Any]:
     values = bindparam("values", type_=postgresql.ARRAY(key.type))
     return select(*columns_of(item, table)).where(key == any_(values))
-
-
-def _in_newest_links(condition: ColumnElement[bool], count: int, before: datetime | None) -> ColumnElement[bool]:
-    """Restrict a condition to the newest links, so that they are read in order until there are enough matches."""
-    end = before or literal_column("'infinity'", UtcTime())  # with two bounds, the planner expects few rows
-    is_listed = and_(links.c.deleted_at.is_(None), links.c.created_at <= end)
-    newest = select(links.c.created_at).where(is_listed).order_by(links.c.created_at.desc()).limit(count).subquery()
-    start = select(func.min(newest.c.created_at)).scalar_subquery()
-    return and_(is_listed, links.c.created_at >= start, without_index(condition))
 
 
 def _contains(searched: ColumnElement[str], text: str) -> ColumnElement[bool]:

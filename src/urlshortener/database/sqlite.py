@@ -116,6 +116,7 @@ class SqliteDatabase:
 
     has_replica = False
     min_share_for_scan = 0.6
+    finds_newest_texts = True
 
     def __init__(self, path: Path, *, is_shared: bool = False) -> None:
         _make_folder(path)
@@ -148,11 +149,14 @@ class SqliteDatabase:
             return SEARCHED_TEXT.contains(text, autoescape=True)
         return SEARCHED_TEXT.bool_op("GLOB")(f"*{''.join(map(_in_any_case, text))}*")
 
-    def is_search_candidate(self, text: str) -> ColumnElement[bool]:
-        return self.row_contains(text)
+    def as_indexed(self, text: str) -> str:
+        return text.lower()
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
         return _is_among(_tags.c.link, _tags.c.tag == tag, newest, before)
+
+    def for_large_join(self, column: ColumnElement[str]) -> ColumnElement[str]:
+        return column  # SQLite has only one kind of join
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:
         return func.likely(condition)

@@ -15,34 +15,47 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from urlshortener.database.base import Database
 from urlshortener.database.schema import links
 from urlshortener.links.link import Link
-from urlshortener.links.selection import ACTIVE, ALL, CHANGED, CREATED, DELETED, LinkFilter, LinkPage, PageCursor
-from urlshortener.links.sql_orders import index_ranges, sorting_statement
+from urlshortener.links.selection import (
+    ACTIVE,
+    ALL,
+    CHANGED,
+    CLICKS,
+    CREATED,
+    DELETED,
+    LAST_CLICK,
+    LinkFilter,
+    LinkPage,
+    PageCursor,
+)
+from urlshortener.links.sql_orders import IndexRange, index_ranges, sorting_statement
 from urlshortener.links.sql_selection import Conditions, FilterConditions, Term, count_statement
+from urlshortener.links.text_sample import TextSample
 
 Rows = Sequence[Row[*tuple[Any, ...]]]
 
 _SAMPLE_SIZE = 200
-_RARE = 0.02
+_RARE = 0.02  # below this share of links, the clicks of each match are looked up separately
 _COMMON = 0.1  # if this share of links has a term, a scan soon finds a limited number of them
-_NEWEST = 2_000  # how many of the newest links are searched before all links are searched
-_NEWEST_IF_COMMON = 200  # tried first if the sample has a match, because all matches that are found get sorted
-_CHECKED_PER_LISTED = 200  # how many links are checked in the order of the list, for each link that the page needs
+_NEWEST = 2_000  # how many of the newest matches an index returns before all matches are searched
+_NEWEST_IF_COMMON = 200  # tried first if the sample has a match, because all returned links get sorted
+# How many links may be checked for each link on a page. In the order of clicks, each check reads another disk page.
+_CHECKED_PER_LISTED = {CREATED: 400, CHANGED: 400, CLICKS: 200, LAST_CLICK: 200}
+_FIRST_CHECKED = 2_000
 _MAX_CHECKED = 20_000
+_CHECKED_IF_ALL_MATCH = 100_000  # checking this many links takes about as long as sorting a million
 _MANY = 20_000  # if this many links have a state, checking every link is faster than using the index of the state
 
 
 @dataclass(frozen=True, slots=True)
 class _Sample:
-    """Estimates from a random sample of links, as shares from 0 to 1."""
+    """What a random sample of links says about a filter. Shares are from 0 to 1."""
 
-    matches: float  # the links that match the whole filter
-    candidates: Mapping[Term, float]  # the links that the index of a term returns
+    filter: FilterConditions  # looks up only the rarest part of its text
+    matches: float  # the share of links that match the whole filter
+    candidates: Mapping[Term, float]  # the share of links that the index of a term returns
 
     def terms_above(self, share: float) -> frozenset[Term]:
         return frozenset(term for term, candidates in self.candidates.items() if candidates >= share)
-
-
-_NO_TERMS = _Sample(1.0, {})
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +64,10 @@ class _Query:
     sort: str
     after: PageCursor | None
     limit: int
+
+    @property
+    def is_for_deleted(self) -> bool:
+        return self.filter.selection.state == DELETED
 
 
 class SqlLinkLists:
@@ -79,15 +96,17 @@ class SqlLinkLists:
         If many links match, the first links of the list fill the page. Otherwise, all matches are found and sorted.
         """
         sample = await self._sample(query.filter)
-        is_deleted = query.filter.selection.state == DELETED  # these links are only indexed for a list without search
-        if query.sort == CREATED and not is_deleted and (rows := await self._search_newest(query, sample)):
+        query = replace(query, filter=sample.filter)
+        may_fill_page = sample.matches > 0
+        if query.sort == CREATED:
+            if not query.filter.can_search_newest:
+                may_fill_page = True  # the newest links may be very different from the sample
+            elif rows := await self._search_newest(query, sample):
+                return rows
+        has_index = not (query.is_for_deleted and query.sort == CHANGED)
+        if may_fill_page and has_index and (rows := await self._check_first_links(query, sample)) is not None:
             return rows
-        can_read_in_order = not (is_deleted and query.sort == CHANGED)
-        if sample.matches and can_read_in_order and (rows := await self._check_first_links(query)):
-            return rows
-        conditions = await self._for_all_matches(query.filter, sample)
-        is_rare = sample.matches < _RARE
-        return await self._read(sorting_statement(conditions, query.sort, query.after, query.limit, is_rare=is_rare))
+        return await self._sort_all_matches(query, sample)
 
     async def _search_newest(self, query: _Query, sample: _Sample) -> Rows | None:
         """Search the newest links with the indexes. Return None if this does not fill the page."""
@@ -98,32 +117,54 @@ class SqlLinkLists:
                 return rows
         return None
 
-    async def _check_first_links(self, query: _Query) -> Rows | None:
-        """Check a limited number of links in the order of the list. Return None if the page needs more of them."""
-        count = min(_CHECKED_PER_LISTED * query.limit, _MAX_CHECKED)
-        conditions = [query.filter.without_indexes()]
+    async def _check_first_links(self, query: _Query, sample: _Sample) -> Rows | None:
+        """Check links in the order of the list. Return None if too few of them match to fill the page."""
         rows: Rows = []
-        for whole in index_ranges(query.sort, query.after, deleted=query.filter.selection.state == DELETED):
-            end = await self._read(whole.select_key(count))
-            part = whole.ending_before(*end[0]) if end else whole
-            rows = [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)))]
+        for part in index_ranges(query.sort, query.after, deleted=query.is_for_deleted):
+            found = await self._check_range(replace(query, limit=query.limit - len(rows)), part, sample)
+            if found is None:
+                return None
+            rows = [*rows, *found]
             if len(rows) == query.limit:
                 break
-            if end:
-                return None
         return rows
+
+    async def _check_range(self, query: _Query, part: IndexRange, sample: _Sample) -> Rows | None:
+        """Return the first matches in a range, or None if finding them would take longer than sorting all matches."""
+        conditions = [query.filter.without_indexes()]
+        most = min(max(_CHECKED_PER_LISTED[query.sort] * query.limit, _FIRST_CHECKED), _MAX_CHECKED)
+        rows: Rows = []
+        checked = 0
+        while len(rows) < query.limit:
+            if len(rows) * most >= query.limit * checked:  # at this rate, the page will be full in time
+                count = most - checked if checked else _FIRST_CHECKED
+                last = await self._read(part.select_last_key(count))
+            elif await self._read(part.select_last_key(1 + int(sample.matches * _CHECKED_IF_ALL_MATCH))):
+                return None
+            else:  # the rest of the range is short, for example because few links have clicks
+                last = []
+            step = part.ending_with(*last[0]) if last else part
+            rows = [*rows, *await self._read(step.select_links(conditions, query.limit - len(rows)))]
+            if not last:
+                break
+            part, checked = part.starting_after(*last[0]), checked + count
+        return rows
+
+    async def _sort_all_matches(self, query: _Query, sample: _Sample) -> Rows:
+        conditions, is_rare = await self._for_all_matches(sample), sample.matches < _RARE
+        statement = sorting_statement(self._database, conditions, query.sort, query.after, query.limit, is_rare=is_rare)
+        return await self._read(statement)
 
     async def _read_in_order(self, query: _Query, conditions: Conditions, *, is_fast: bool = False) -> Rows:
         rows: Rows = []
-        for part in index_ranges(query.sort, query.after, deleted=query.filter.selection.state == DELETED):
+        for part in index_ranges(query.sort, query.after, deleted=query.is_for_deleted):
             if missing := query.limit - len(rows):
                 rows = [*rows, *await self._read(part.select_links(conditions, missing), is_fast=is_fast)]
         return rows
 
     async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
-        conditions = self._conditions(selection)
-        sample = await self._sample(conditions)
-        return await self._read_codes(conditions.all(sample.terms_above(_COMMON)), limit)
+        sample = await self._sample(self._conditions(selection))
+        return await self._read_codes(sample.filter.all(sample.terms_above(_COMMON)), limit)
 
     async def find_tagged(self, tag: str, limit: int, space: str) -> Sequence[str]:
         conditions = self._conditions(LinkFilter(tag=tag, space=space))
@@ -133,17 +174,18 @@ class SqlLinkLists:
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
-        sample = await self._sample(conditions) if conditions.terms else _NO_TERMS
+        sample = await self._sample(conditions) if conditions.terms else _Sample(conditions, 1.0, {})
         if limit is None:
-            return await self._count(await self._for_all_matches(conditions, sample))
-        common = sample.terms_above(_COMMON)
-        if conditions.terms - common and await self._count(conditions.among_newest(_NEWEST), limit) == limit:
+            return await self._count(await self._for_all_matches(sample))
+        conditions, common = sample.filter, sample.terms_above(_COMMON)
+        tries_newest = conditions.terms - common and conditions.can_search_newest
+        if tries_newest and await self._count(conditions.among_newest(_NEWEST), limit) == limit:
             return limit
         return await self._count(conditions.all(common), limit)
 
-    async def _for_all_matches(self, conditions: FilterConditions, sample: _Sample) -> Conditions:
+    async def _for_all_matches(self, sample: _Sample) -> Conditions:
         """Return the conditions that find all matches fastest."""
-        scanned = sample.terms_above(self._database.min_share_for_scan)
+        conditions, scanned = sample.filter, sample.terms_above(self._database.min_share_for_scan)
         if scanned == conditions.terms and await self._needs_scan(conditions.selection):
             return conditions.for_scan()
         return conditions.all(scanned)
@@ -159,10 +201,19 @@ class SqlLinkLists:
         return await self.count(replace(selection, text="", tag=None, domain=None), _MANY) == _MANY
 
     async def _sample(self, conditions: FilterConditions) -> _Sample:
-        terms = sorted(conditions.terms_for_scan)
-        (counts,) = await self._read(conditions.sample_statement(_SAMPLE_SIZE, terms))
-        matches, *candidates = (count / _SAMPLE_SIZE for count in counts)
-        return _Sample(matches, dict(zip(terms, candidates, strict=True)))
+        rows = await self._read(conditions.sample_statement(_SAMPLE_SIZE))
+        texts = TextSample((text for _, _, text in rows), _SAMPLE_SIZE, self._database.as_indexed)
+        indexed_text = texts.rarest_part(conditions.selection.text)
+        candidates: Mapping[Term, float] = {
+            "text": texts.share_found(indexed_text),
+            "tag": sum(has_tag for _, has_tag, _ in rows) / _SAMPLE_SIZE,
+            "domain": texts.share_found(conditions.selection.domain or ""),
+        }
+        return _Sample(
+            replace(conditions, indexed_text=indexed_text),
+            sum(matches for matches, _, _ in rows) / _SAMPLE_SIZE,
+            {term: candidates[term] for term in conditions.terms_for_scan},
+        )
 
     def _conditions(self, selection: LinkFilter) -> FilterConditions:
         return FilterConditions(self._database, selection, self._now())

@@ -10,7 +10,7 @@ from typing import Any
 
 from sqlalchemy import ColumnElement, FromClause, Select, exists, func, literal, select, tuple_
 
-from urlshortener.database.base import columns_of
+from urlshortener.database.base import Database, columns_of
 from urlshortener.database.schema import UtcTime, link_clicks, links
 from urlshortener.links.link import Link
 from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LAST_CLICK, PageCursor
@@ -41,15 +41,15 @@ class IndexRange:
     def select_links(self, conditions: Conditions, limit: int) -> Select[Any]:
         return self._in_order(self.rows).where(*conditions).limit(limit)
 
-    def select_key(self, position: int) -> Select[Any]:
-        """Select the key of the entry at this position. The result has no row if the range is shorter."""
-        return self._in_order(select(*self.key)).offset(position).limit(1)
+    def select_last_key(self, count: int) -> Select[Any]:
+        """Select the key of the last of the first `count` entries. The result has no row if the range is shorter."""
+        return self._in_order(select(*self.key)).offset(count - 1).limit(1)
 
     def starting_after(self, *key: object) -> "IndexRange":
         return replace(self, bounds=[*self.bounds, tuple_(*self.key) < key])
 
-    def ending_before(self, *key: object) -> "IndexRange":
-        return replace(self, bounds=[*self.bounds, tuple_(*self.key) > key])
+    def ending_with(self, *key: object) -> "IndexRange":
+        return replace(self, bounds=[*self.bounds, tuple_(*self.key) >= key])
 
     def _in_order(self, statement: Select[Any]) -> Select[Any]:
         return statement.where(*self.bounds).order_by(*(column.desc() for column in self.key))
@@ -76,7 +76,7 @@ def index_ranges(sort: str, after: PageCursor | None, *, deleted: bool = False) 
 
 
 def sorting_statement(
-    conditions: Conditions, sort: str, after: PageCursor | None, limit: int, *, is_rare: bool
+    database: Database, conditions: Conditions, sort: str, after: PageCursor | None, limit: int, *, is_rare: bool
 ) -> Select[Any]:
     """Return a statement that finds all matches first, and then sorts them. `is_rare` says that few links match."""
     rows: FromClause = links
@@ -86,7 +86,7 @@ def sorting_statement(
         if is_rare:  # for a join, PostgreSQL would read the clicks of all links
             value = select(value).where(_HAS_SAME_CODE).scalar_subquery()
         else:
-            rows = links.outerjoin(link_clicks, _HAS_SAME_CODE)
+            rows = links.outerjoin(link_clicks, links.c.code == database.for_large_join(link_clicks.c.code))
     value = func.coalesce(value, _WITHOUT_CLICKS.get(sort))  # no index has this order
     if after is not None:
         conditions = [*conditions, tuple_(value, unique) < (after.value, after.link)]

@@ -7,10 +7,17 @@ from datetime import datetime
 from typing import Any, Literal
 
 import msgspec
-from sqlalchemy import ColumnElement, Select, Text, and_, func, literal, or_, select, type_coerce
+from sqlalchemy import ColumnElement, Select, Text, and_, false, func, literal, or_, select, type_coerce
 
 from urlshortener.database.base import Database
-from urlshortener.database.schema import HAS_CODE, IS_IN_OTHER_SPACE, has_only_ascii_case, links, without_index
+from urlshortener.database.schema import (
+    HAS_CODE,
+    IS_IN_OTHER_SPACE,
+    SEARCHED_TEXT,
+    has_only_ascii_case,
+    links,
+    without_index,
+)
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
 from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter, PageCursor
@@ -34,6 +41,7 @@ class FilterConditions:
     database: Database
     selection: LinkFilter
     now: datetime
+    indexed_text: str | None = None  # if set, only this part of the text is looked up in the index
 
     @property
     def terms(self) -> frozenset[Term]:
@@ -51,12 +59,20 @@ class FilterConditions:
         terms = (self._check(term) if term in scanned else self._look_up(term) for term in sorted(self.terms))
         return [*self._fields(), *self._state(), *terms]
 
+    @property
+    def can_search_newest(self) -> bool:
+        """Whether `among_newest` is faster than finding all matches."""
+        return bool(self._ordered_terms) and self.selection.state != DELETED
+
+    @property
+    def _ordered_terms(self) -> frozenset[Term]:
+        return self.terms if self.database.finds_newest_texts else self.terms & {"tag"}
+
     def among_newest(self, count: int, after: PageCursor | None = None) -> Conditions:
-        """Return conditions for the newest matches. Each term is searched in about `count` links after the cursor."""
-        if self.selection.state == DELETED:
-            return self.all()
+        """Return conditions for the newest matches after a cursor. Each index returns about `count` links."""
         before = after.value if after is not None and isinstance(after.value, datetime) else None
-        return [*self._fields(), *self._state(), *(self._look_up(term, count, before) for term in sorted(self.terms))]
+        found = (self._look_up(term, count, before) for term in sorted(self._ordered_terms))
+        return [*self._fields(), *self._state(), *found, *map(self._check, sorted(self.terms - self._ordered_terms))]
 
     def without_indexes(self) -> ColumnElement[bool]:
         """Return one condition for all matches, for which the database uses no index."""
@@ -69,15 +85,12 @@ class FilterConditions:
         """
         return [*self._fields(), *map(without_index, self._state()), *map(self._check, sorted(self.terms)), HAS_CODE]
 
-    def sample_statement(self, size: int, terms: Sequence[Term]) -> Select[Any]:
-        """Count the links in a random sample that match the filter, and those that the index of each term returns."""
+    def sample_statement(self, size: int) -> Select[bool, bool, str]:
+        """Select for each link of a random sample whether it matches, whether it has the tag, and its searched text."""
         sample = select(_SAMPLED.c.id).order_by(_SAMPLED.c.id).limit(size)  # ids are random
-        matches = select(func.count().filter(self.without_indexes())).select_from(links).where(links.c.id.in_(sample))
-        return matches.add_columns(*(func.count().filter(self._is_candidate(term)) for term in terms))
-
-    def _is_candidate(self, term: Term) -> ColumnElement[bool]:
-        value: str = getattr(self.selection, term)
-        return _has_tag(value) if term == "tag" else self.database.is_search_candidate(value)
+        has_tag = self._check("tag") if "tag" in self.terms else false()
+        text = SEARCHED_TEXT if self.terms - {"tag"} else literal("")
+        return select(self.without_indexes(), has_tag, text).where(links.c.id.in_(sample))
 
     def _look_up(self, term: Term, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
         """Return the condition for a term that uses its index. See `Database.link_contains` for the arguments."""
@@ -85,9 +98,11 @@ class FilterConditions:
         if term == "tag":
             return self.database.link_has_tag(value, newest, before)
         if term == "text":
-            spellings = _spellings(value)
+            indexed = self.indexed_text or value
+            spellings = _spellings(indexed)
             limit = newest if len(spellings) == 1 else None  # with two spellings, a limit could skip matches
-            return or_(*(self.database.link_contains(text, limit, before) for text in spellings))
+            is_found = or_(*(self.database.link_contains(text, limit, before) for text in spellings))
+            return is_found if indexed == value else and_(is_found, self._check(term))
         is_found = self.database.link_contains(value, newest, before)
         if newest is None:
             return _leads_to(value, is_found)
