@@ -10,14 +10,12 @@ from uuid import UUID
 
 import pytest
 import sqlalchemy as sa
-from sqlalchemy.ext.asyncio import AsyncConnection
 
-from tests.links.stores import NOW, draft, later, migrated_database, migrated_file, opened
+from tests.links.stores import NOW, draft, later, migrated_database, opened
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.database import sqlite
 from urlshortener.database.schema import links
-from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.links import sql_lists
 from urlshortener.links.link import Change, Link
 from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LAST_CLICK, SORTS, LinkFilter
@@ -101,7 +99,7 @@ async def catalogue(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIter
 
 @pytest.mark.parametrize(
     ("estimate", "checked"),
-    [(0.0, 4), (0.05, 9), (1.0, 9), (1.0, 1_000)],
+    [(0.0, 5), (0.05, 9), (1.0, 9), (1.0, 1_000)],
     ids=["rare", "some links", "common", "common, and all links are checked"],
 )
 async def test_lists_and_totals_do_not_depend_on_the_sample(
@@ -114,7 +112,7 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
     monkeypatch.setattr(sql_lists.SqlLinkLists, "_sample", sample)
     monkeypatch.setattr(sql_lists, "_MAX_CHECKED", checked)
     monkeypatch.setattr(sql_lists, "_FIRST_CHECKED", 4)
-    monkeypatch.setattr(sql_lists, "_CHECKED_IF_ALL_MATCH", 12)
+    monkeypatch.setattr(sql_lists, "_CHECKED_WHILE_SORTING_ALL", 12)
     monkeypatch.setattr(sql_lists, "_NEWEST", 8)
     monkeypatch.setattr(sql_lists, "_NEWEST_IF_COMMON", 5)
     monkeypatch.setattr(sqlite, "_MAX_DISORDER", 3)
@@ -130,17 +128,23 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
             assert await catalogue.store.count(selection, 4) == min(4, len(expected)), selection
 
 
-@pytest.mark.parametrize("text", ["ΦΟΡΈΣ", "φορέσ", "ÖßE [X", "öße ?x", "öße*x", "öße [^", "é]*", "セール"])
-async def test_sqlite_finds_the_same_texts_with_and_without_its_index(tmp_path: Path, text: str) -> None:
-    database = SqliteDatabase(await migrated_file(tmp_path))
+@pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
+async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
+    kind: str, request: pytest.FixtureRequest, tmp_path: Path
+) -> None:
+    titles = [
+        *("Προσφορές", "ΠΡΟΣΦΟΡΈΣ", "Straße", "STRAẞE", "STRASSE", "İstanbul", "istanbul", "ısparta", "ISPARTA"),
+        *("5 \u00b5m", "5 \u03bcm", "ö [x]", "ö x", "ö ?x*", "ö [^É]", "夏のセール", "50% off", "50 % off"),
+    ]
+    database = await migrated_database(kind, request, tmp_path)
 
-    async def work(connection: AsyncConnection) -> list[set[str]]:
-        conditions = database.link_contains(text), database.row_contains(text)
-        return [set(await connection.scalars(sa.select(links.c.code).where(each))) for each in conditions]
+    async def find(condition: sa.ColumnElement[bool]) -> set[str | None]:
+        statement = sa.select(links.c.title).where(condition)
+        return set(await database.read(lambda connection: connection.scalars(statement)))
 
     async with opened(SqlLinkRepository(database)) as store:
-        titles = *_TITLES, "größe ?x öße*x", "größe [^É]*"
         await store.add_many([draft(f"link-{number}", title=title) for number, title in enumerate(titles)])
-        with_index, without_index = await database.read(work)
-    assert len(with_index) == 1
-    assert without_index == with_index
+        for title in titles:
+            with_index = await find(database.link_contains(title))
+            assert title in with_index
+            assert await find(database.row_contains(title)) == with_index, title

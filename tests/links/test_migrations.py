@@ -140,6 +140,22 @@ async def test_existing_links_are_added_to_the_index_of_tags(empty_database: Emp
     assert sorted(indexed) == ['größe "7"', "pet", "pet"]
 
 
+@pytest.mark.parametrize("empty_database", ["postgresql"], indirect=True)
+async def test_the_index_of_tags_is_rebuilt_after_an_older_dump_was_restored(empty_database: EmptyDatabase) -> None:
+    """`pg_restore --clean` replaces the table `links` and its triggers, but keeps tables that the dump lacks."""
+
+    async def restore(connection: AsyncConnection) -> None:
+        await connection.run_sync(migrations.upgrade_to, "0023")
+        for trigger in ("links_search_tags_insert", "links_search_tags_change"):
+            await connection.execute(sa.text(f"DROP TRIGGER {trigger} ON links"))
+        await connection.execute(sa.text("INSERT INTO links_search_tags VALUES ('stale', now(), gen_random_uuid())"))
+        await connection.execute(sa.text("UPDATE alembic_version SET version_num = '0022'"))
+
+    await empty_database.do(restore)
+    assert (await empty_database.migrate()).after == NEWEST
+    assert await empty_database.do(lambda connection: connection.scalar(sa.text("TABLE links_search_tags"))) is None
+
+
 async def test_a_link_with_an_empty_expired_url_is_repaired(empty_database: EmptyDatabase) -> None:
     async def create(connection: AsyncConnection) -> None:
         await connection.run_sync(migrations.upgrade_to, "0018")

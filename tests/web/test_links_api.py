@@ -381,12 +381,15 @@ async def test_limit_must_be_1_to_100(shortener: httpx.AsyncClient, limit: str) 
 
 
 HUGE_CURSOR = base64.urlsafe_b64encode(b'["clicks",99999999999999999999,"cat"]').decode()
+EARLY_CURSOR = base64.urlsafe_b64encode(b'["last_click","0001-01-01T00:00:00+23:00","cat"]').decode()
 NUL_CURSOR = base64.urlsafe_b64encode(b'["clicks",1,"\\u0000"]').decode()
 
 
-@pytest.mark.parametrize("cursor", [HUGE_CURSOR, NUL_CURSOR])
-async def test_an_edited_cursor_is_rejected(shortener: httpx.AsyncClient, cursor: str) -> None:
-    answer = await shortener.get("/api/v1/urls", params={"sort": "clicks", "cursor": cursor.rstrip("=")})
+@pytest.mark.parametrize(
+    ("sort", "cursor"), [("clicks", HUGE_CURSOR), ("clicks", NUL_CURSOR), ("last_click", EARLY_CURSOR)]
+)
+async def test_an_edited_cursor_is_rejected(shortener: httpx.AsyncClient, sort: str, cursor: str) -> None:
+    answer = await shortener.get("/api/v1/urls", params={"sort": sort, "cursor": cursor.rstrip("=")})
     assert problem(answer) == (422, "INVALID_PARAMETER", "cursor")
 
 

@@ -106,7 +106,7 @@ class Database(Protocol):
         ...
 
     def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
-        """Return the condition that a link has this tag. It supports the other arguments of `link_contains`."""
+        """Return the condition that a link has this tag. Unlike `link_contains`, it always supports `newest`."""
         ...
 
     def for_large_join(self, column: ColumnElement[str]) -> ColumnElement[str]:

@@ -222,7 +222,11 @@ class PostgresqlDatabase:
         is_short = func.octet_length(links.c.target) <= SEARCHED_LENGTH
         searched = searched_text(case((is_short, links.c.target), else_=START_OF_TARGET))
         is_in_target = and_(is_short, links.c.target.contains(text, autoescape=True))  # faster than converting the case
-        return without_index(or_(is_in_target, func.strpos(func.lower(collate(searched, "C")), text.lower()) > 0))
+        contains = or_(is_in_target, func.strpos(func.lower(collate(searched, "C")), text.lower()) > 0)
+        if "i" in text.lower():  # it is also the lower case of the Turkish İ
+            has_turkish_i = or_(links.c.title.contains("İ"), type_coerce(links.c.tags, Text).contains("İ"))
+            contains = or_(contains, and_(has_turkish_i, self.link_contains(text)))
+        return without_index(contains)
 
     @staticmethod
     def as_indexed(text: str) -> str:

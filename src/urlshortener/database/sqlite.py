@@ -60,6 +60,8 @@ _tags = table("links_search_tags", column("tag"), column("link"))  # see migrati
 _ROW: ColumnElement[int] = literal_column("links.rowid")
 _MAX_ROW = 2**63 - 1
 _MAX_DISORDER = 1_000
+# Letters that neither `upper` nor `casefold` returns: capital ß, final sigma, and the micro, ohm and angstrom signs.
+_SECOND_FORMS = "\u1e9e\u03c2\u00b5\u2126\u212b"
 
 READERS = 4
 _SMALL_CACHE = "PRAGMA cache_size=-512"  # in KiB, for each reader; the operating system caches the file too
@@ -362,11 +364,16 @@ def _enable_wal(cursor: Any) -> None:
 
 
 def _in_any_case(character: str) -> str:
-    """Return a GLOB pattern that matches a character in upper and lower case."""
-    upper = character.upper()
-    cases = {character, upper, character.lower(), upper.lower(), *("ς" if upper == "Σ" else "")}
-    single = sorted(case for case in cases if len(case) == 1)  # the upper case of ß has two letters
-    return f"[{''.join(single)}]" if len(single) > 1 or character in "*?[" else character
+    """Return a GLOB pattern for all characters that the search index treats like this one."""
+    folded = _fold(character)
+    forms = {character, folded, folded.upper(), folded.title(), *_SECOND_FORMS}
+    same = sorted(form for form in forms if len(form) == 1 and _fold(form) == folded)
+    return f"[{''.join(same)}]" if len(same) > 1 or character in "*?[" else character
+
+
+def _fold(character: str) -> str:
+    """Apply Unicode's simple case folding, which never turns one letter into two."""
+    return next(form for form in (character.casefold(), character.lower(), character) if len(form) == 1)
 
 
 def _is_among(

@@ -42,7 +42,7 @@ _NEWEST_IF_COMMON = 200  # tried first if the sample has a match, because all re
 _CHECKED_PER_LISTED = {CREATED: 400, CHANGED: 400, CLICKS: 200, LAST_CLICK: 200}
 _FIRST_CHECKED = 2_000
 _MAX_CHECKED = 20_000
-_CHECKED_IF_ALL_MATCH = 100_000  # checking this many links takes about as long as sorting a million
+_CHECKED_WHILE_SORTING_ALL = 100_000  # checking this many links takes about as long as sorting a million
 _MANY = 20_000  # if this many links have a state, checking every link is faster than using the index of the state
 
 
@@ -104,7 +104,7 @@ class SqlLinkLists:
             elif rows := await self._search_newest(query, sample):
                 return rows
         has_index = not (query.is_for_deleted and query.sort == CHANGED)
-        if may_fill_page and has_index and (rows := await self._check_first_links(query, sample)) is not None:
+        if may_fill_page and has_index and (rows := await self._scan_first_links(query, sample)) is not None:
             return rows
         return await self._sort_all_matches(query, sample)
 
@@ -117,11 +117,11 @@ class SqlLinkLists:
                 return rows
         return None
 
-    async def _check_first_links(self, query: _Query, sample: _Sample) -> Rows | None:
+    async def _scan_first_links(self, query: _Query, sample: _Sample) -> Rows | None:
         """Check links in the order of the list. Return None if too few of them match to fill the page."""
         rows: Rows = []
         for part in index_ranges(query.sort, query.after, deleted=query.is_for_deleted):
-            found = await self._check_range(replace(query, limit=query.limit - len(rows)), part, sample)
+            found = await self._scan_range(replace(query, limit=query.limit - len(rows)), part, sample)
             if found is None:
                 return None
             rows = [*rows, *found]
@@ -129,26 +129,24 @@ class SqlLinkLists:
                 break
         return rows
 
-    async def _check_range(self, query: _Query, part: IndexRange, sample: _Sample) -> Rows | None:
+    async def _scan_range(self, query: _Query, part: IndexRange, sample: _Sample) -> Rows | None:
         """Return the first matches in a range, or None if finding them would take longer than sorting all matches."""
         conditions = [query.filter.without_indexes()]
-        most = min(max(_CHECKED_PER_LISTED[query.sort] * query.limit, _FIRST_CHECKED), _MAX_CHECKED)
+        max_checked = min(max(_CHECKED_PER_LISTED[query.sort] * query.limit, _FIRST_CHECKED), _MAX_CHECKED)
         rows: Rows = []
-        checked = 0
-        while len(rows) < query.limit:
-            if len(rows) * most >= query.limit * checked:  # at this rate, the page will be full in time
-                count = most - checked if checked else _FIRST_CHECKED
-                last = await self._read(part.select_last_key(count))
-            elif await self._read(part.select_last_key(1 + int(sample.matches * _CHECKED_IF_ALL_MATCH))):
-                return None
-            else:  # the rest of the range is short, for example because few links have clicks
-                last = []
+        for start, end in ((0, _FIRST_CHECKED), (_FIRST_CHECKED, max_checked)):
+            will_fill_page = len(rows) * max_checked >= query.limit * start  # at the rate of matches so far
+            if not will_fill_page:
+                break
+            last = await self._read(part.select_last_key(end - start))
             step = part.ending_with(*last[0]) if last else part
             rows = [*rows, *await self._read(step.select_links(conditions, query.limit - len(rows)))]
-            if not last:
-                break
-            part, checked = part.starting_after(*last[0]), checked + count
-        return rows
+            if len(rows) == query.limit or not last:
+                return rows
+            part = part.starting_after(*last[0])
+        # The rest of the range may be short, for example because few links have clicks.
+        is_long = await self._read(part.select_last_key(1 + int(sample.matches * _CHECKED_WHILE_SORTING_ALL)))
+        return None if is_long else [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)))]
 
     async def _sort_all_matches(self, query: _Query, sample: _Sample) -> Rows:
         conditions, is_rare = await self._for_all_matches(sample), sample.matches < _RARE
@@ -191,7 +189,7 @@ class SqlLinkLists:
         return conditions.all(scanned)
 
     async def _needs_scan(self, selection: LinkFilter) -> bool:
-        """Whether checking every link finds all matches fastest, if no term of the filter should use its index."""
+        """Whether a full scan is fastest. Assumes that no term uses its index."""
         if selection.state is None:
             return bool(selection.text)
         if selection.state == ACTIVE:  # this state has no index

@@ -35,14 +35,14 @@ class IndexRange:
     """A range of an index that has links in the order of a list. It is read backwards."""
 
     key: Sequence[ColumnElement[Any]]  # the columns of the index
-    bounds: Conditions  # need no other table than that of the index
+    bounds: Conditions  # refer only to the indexed table
     rows: Select[Any]
 
     def select_links(self, conditions: Conditions, limit: int) -> Select[Any]:
         return self._in_order(self.rows).where(*conditions).limit(limit)
 
     def select_last_key(self, count: int) -> Select[Any]:
-        """Select the key of the last of the first `count` entries. The result has no row if the range is shorter."""
+        """Select the key of entry number `count`. The result has no row if the range is shorter."""
         return self._in_order(select(*self.key)).offset(count - 1).limit(1)
 
     def starting_after(self, *key: object) -> "IndexRange":

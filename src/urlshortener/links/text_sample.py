@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import groupby
 
 _TRIGRAM = 3
-_COMMON = 0.2  # a trigram in this share of links makes a search slower instead of faster
+_MAX_USEFUL_SHARE = 0.2  # a trigram in a larger share of links makes a search slower instead of faster
 
 
 class TextSample:
@@ -38,7 +38,8 @@ class TextSample:
 
     def _rare_parts(self, text: str) -> Iterator[str]:
         starts = range(len(text) - _TRIGRAM + 1)
-        for is_rare, group in groupby(starts, lambda start: self.share_found(text[start : start + _TRIGRAM]) < _COMMON):
+        shares = [self.share_found(text[start : start + _TRIGRAM]) for start in starts]
+        for is_rare, group in groupby(starts, lambda start: shares[start] <= _MAX_USEFUL_SHARE):
             if is_rare:
                 rare = list(group)
                 yield text[rare[0] : rare[-1] + _TRIGRAM]

@@ -1,7 +1,7 @@
 """Converts page cursors to text for URLs, and back. A cursor identifies the last link on a page."""
 
 import base64
-from datetime import datetime
+from datetime import UTC, datetime
 from uuid import UUID
 
 import msgspec
@@ -34,12 +34,14 @@ def parse_cursor(text: str, sort: str = CREATED) -> PageCursor:
             raise ValueError
         if value.tzinfo is None if isinstance(value, datetime) else not 0 <= value <= _MAX_CLICKS:
             raise ValueError
+        if isinstance(value, datetime):
+            value = value.astimezone(UTC)
         if sort not in (CLICKS, LAST_CLICK):
             return PageCursor(value, UUID(link))
         if not is_link_key(link):
             raise ValueError
         return PageCursor(value, link)
-    except (ValueError, msgspec.DecodeError):
+    except (ValueError, OverflowError, msgspec.DecodeError):
         raise InvalidParameter(
             Message("cursor must be the next_cursor of another page of the same list."), "cursor"
         ) from None

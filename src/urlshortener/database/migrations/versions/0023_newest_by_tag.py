@@ -9,10 +9,12 @@ revision = "0023"
 down_revision = "0022"
 
 _POSTGRESQL = (
+    # After an older dump was restored with `pg_restore --clean`, the table and the function still exist.
+    "DROP TABLE IF EXISTS links_search_tags",
     'CREATE TABLE links_search_tags (tag text COLLATE "C", created_at timestamptz, link uuid)',
-    # A connection caches its plans. Without `enable_seqscan`, one made for the empty table would read all rows later.
+    # Sequential scans are disabled, because a plan that was cached for the empty table would later read all rows.
     """
-    CREATE FUNCTION links_search_tags_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    CREATE OR REPLACE FUNCTION links_search_tags_update() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
       IF TG_OP <> 'INSERT' THEN
         DELETE FROM links_search_tags WHERE tag = ANY (ARRAY(SELECT json_array_elements_text(old.tags::json)))
           AND created_at = old.created_at AND link = old.id;
@@ -22,7 +24,7 @@ _POSTGRESQL = (
           ON CONFLICT DO NOTHING;
       END IF;
       RETURN NULL;
-    END $$ SET enable_seqscan = off
+    END $$ SET enable_seqscan = off SET search_path FROM CURRENT
     """,
     # The triggers come before the rows: creating one blocks writes to `links` until the end of the transaction.
     """
