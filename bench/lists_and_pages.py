@@ -27,7 +27,7 @@ INTERPRETATION = (
     "with the requested tags were followed on 50 past days. In the first view of such a tag, a browser requests the "
     "clicks after the page; without scripts, the page waits for them. Their sums then stay in memory. "
     "`Different searches` are parts of the code, tags or target of random links. Each of the other rows "
-    "repeats one request. The `slow cases` are those of decisions/0019-finding-links.md; they miss 50 ms. "
+    "repeats one request. The `slow cases` are those of decisions/0019-finding-links.md; some miss 50 ms. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
     "a second. With SQLite, one process on one core does everything. With PostgreSQL, analytics-service serves the "
     "pages from another core than that of the redirects."
