@@ -223,3 +223,14 @@ async def test_a_search_is_not_repeated_for_each_link_right_after_an_import(
         await store.add_many([draft(f"code{number}", tags=("summer",)) for number in range(100)])
         assert len(await SqlLinkRepository(database).find_tagged("summer", 5_000)) == 100
         assert "Nested Loop" not in await database.plan()
+
+
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+async def test_clicks_are_read_only_once_if_postgresql_expects_too_few_matches(database: RecordingDatabase) -> None:
+    """The tag is newer than the statistics, and its links have the fewest clicks."""
+    await database.long_transaction(_tagging_sampled_links)
+    selection = LinkFilter("code", tag="some", created_before=later(100), space=FIRST_SPACE)
+    assert len((await SqlLinkRepository(database).page(10, selection=selection, sort=CLICKS)).links) == 10
+    plan = await database.plan(-1)
+    assert "Sort" in plan
+    assert "Nested Loop Left Join" not in plan, plan
