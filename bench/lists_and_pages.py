@@ -27,7 +27,7 @@ INTERPRETATION = (
     "with the requested tags were followed on 50 past days. In the first view of such a tag, a browser requests the "
     "clicks after the page; without scripts, the page waits for them. Their sums then stay in memory. "
     "`Different searches` are parts of the code, tags or target of random links. Each of the other rows "
-    "repeats one request. The `slow cases` are those of decisions/0019-finding-links.md; some miss 50 ms. "
+    "repeats one request. The `slow cases` are explained in decisions/0019-finding-links.md. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
     "a second. With SQLite, one process on one core does everything. With PostgreSQL, analytics-service serves the "
     "pages from another core than that of the redirects."
@@ -67,9 +67,9 @@ _ORDERS_AND_TOTALS = {
     "total of a search that matches 1 link in 16": "q=page/a&total=true",
 }
 _SLOW_CASES = {
-    "search with 60,000 matches, all old": "q=imported",
-    "search without a match, for words that every link has": "q=com/news",
-    "a common tag and a common text that no link has both": "tag=shop&q=unused",
+    "slow case: search with 60,000 matches, all old": "q=imported",
+    "slow case: search without a match, for words that every link has": "q=com/news",
+    "slow case: a common tag and a common text that no link has both": "tag=shop&q=unused",
 }
 _SEARCHES = 400
 _KEEP_DAYS_IN_STATS = """
@@ -97,7 +97,7 @@ def measure(run: Run) -> None:
 
 
 def _measure_all(run: Run, database: str, api: Service, pages: Service, count: int) -> None:
-    for queries, limit in ((_FILTERS, _FAST_MS), (_ORDERS_AND_TOTALS, _SLOW_MS)):
+    for queries, limit in ((_FILTERS | _SLOW_CASES, _FAST_MS), (_ORDERS_AND_TOTALS, _SLOW_MS)):
         _measure(run, f"{database}, API", api, {name: f"/api/v1/urls?{q}" for name, q in queries.items()}, limit)
     _measure_searches(run, database, api, count)
     _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)
@@ -112,10 +112,6 @@ def _measure_searches(run: Run, database: str, service: Service, count: int) -> 
         time = p95_ms(client, [f"/api/v1/urls?{urlencode({'q': text})}" for text in texts])
         goal = Goal(_FAST_MS, less_is_better=True)
         run.figure(f"{database}, API: different searches", "ms, p95", [time], goal=goal, scales=False)
-        for name, query in _SLOW_CASES.items():
-            run.figure(
-                f"{database}, API, slow case: {name}", "ms, p95", [p95_ms(client, [f"/api/v1/urls?{query}"] * 5)]
-            )
 
 
 def _part_of(link: Mapping[str, Any], dice: random.Random) -> str:

@@ -112,7 +112,7 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
     monkeypatch.setattr(sql_lists.SqlLinkLists, "_sample", sample)
     monkeypatch.setattr(sql_lists, "_MAX_CHECKED", checked)
     monkeypatch.setattr(sql_lists, "_FIRST_CHECKED", 4)
-    monkeypatch.setattr(sql_lists, "_CHECKED_WHILE_SORTING_ALL", 12)
+    monkeypatch.setattr(sql_lists, "_FULL_SORT_COST", 12)
     monkeypatch.setattr(sql_lists, "_NEWEST", 8)
     monkeypatch.setattr(sql_lists, "_NEWEST_IF_COMMON", 5)
     monkeypatch.setattr(sqlite, "_MAX_DISORDER", 3)

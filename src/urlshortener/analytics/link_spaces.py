@@ -4,12 +4,10 @@ import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any
 
-from sqlalchemy import Select, func, select
-from sqlalchemy.ext.asyncio import AsyncConnection
+from sqlalchemy import func, select
 
-from urlshortener.database.base import Database
+from urlshortener.database.base import Database, fetch_all
 from urlshortener.database.schema import api_keys, link_clicks, links
 from urlshortener.errors import Unavailable
 from urlshortener.events.event import AccessEvent
@@ -85,15 +83,15 @@ class LinkSpaces:
         page = select(clicks.code).where(clicks.space == space)
         page = page.order_by(clicks.clicks.desc(), clicks.code.desc()).limit(limit).offset(offset)
         count = select(func.count()).where(clicks.space == space)
-        codes = await self._database.read_slowly(partial(_all, statement=page))
-        ((total,),) = await self._database.read_slowly(partial(_all, statement=count))
+        codes = await self._database.read_slowly(partial(fetch_all, statement=page))
+        ((total,),) = await self._database.read_slowly(partial(fetch_all, statement=count))
         # Versions before schema 0021 save all totals in the first space, until `LinkClicks` corrects them.
         return await self.select(space, [code for (code,) in codes]), int(total)
 
     async def _check(self) -> None:
         """Read which other spaces have API keys. Only keys can create links there, and keys are never deleted."""
         statement = select(api_keys.c.space).where(api_keys.c.space != FIRST_SPACE).distinct()
-        self._other_spaces = [space for (space,) in await self._database.read(partial(_all, statement=statement))]
+        self._other_spaces = [space for (space,) in await self._database.read(partial(fetch_all, statement=statement))]
 
     async def _find(self, codes: Collection[str]) -> Mapping[str, str]:
         found = {code: self._known[code] for code in codes if code in self._known}
@@ -101,7 +99,7 @@ class LinkSpaces:
         for start in range(0, len(unknown), _CODES_IN_QUERY):
             is_asked = self._database.any_of(links.c.code, unknown[start : start + _CODES_IN_QUERY])
             statement = select(links.c.code, links.c.space).where(is_asked)
-            rows = await self._database.read(partial(_all, statement=statement))
+            rows = await self._database.read(partial(fetch_all, statement=statement))
             found.update((code, space) for code, space in rows)
         self._remember(found)
         return found
@@ -111,7 +109,3 @@ class LinkSpaces:
             self._known.clear()
         if len(found) <= _MAX_KNOWN_CODES:
             self._known.update(found)
-
-
-async def _all(connection: AsyncConnection, statement: Select[*tuple[Any, ...]]) -> Sequence[Any]:
-    return (await connection.execute(statement)).all()

@@ -6,13 +6,14 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol, TypeAlias, TypeVar
 
-from sqlalchemy import BindParameter, Column, ColumnElement, Table
+from sqlalchemy import BindParameter, Column, ColumnElement, Executable, Row, Table
 from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 Insert: TypeAlias = postgresql.Insert | sqlite.Insert
+Rows: TypeAlias = Sequence[Row[*tuple[Any, ...]]]
 
 
 class RowRefused(Exception):
@@ -164,3 +165,8 @@ class Database(Protocol):
 def columns_of(item: type, table: Table) -> list[Column[Any]]:
     """Return the columns for the fields of a dataclass, in the same order, so that `item(*row)` converts a row."""
     return [table.c[field.name] for field in dataclasses.fields(item)]
+
+
+async def fetch_all(connection: AsyncConnection, statement: Executable) -> Rows:
+    """Run a statement, and return all its rows."""
+    return (await connection.execute(statement)).all()

@@ -32,11 +32,6 @@ class LinkFilter:
     space: str | None = None  # None: all spaces. LinkService always sets the principal's space
     codes: tuple[str, ...] | None = None  # only links with one of these codes
 
-    @property
-    def is_search(self) -> bool:
-        """Whether the filter needs an index that does not return links in the order of a list."""
-        return bool(self.text or self.tag or self.domain)
-
 
 ALL = LinkFilter()
 

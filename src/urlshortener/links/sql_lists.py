@@ -7,12 +7,11 @@ statistics at all. So this module checks a sample of links and chooses the query
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any
+from functools import partial
 
-from sqlalchemy import Row, Select, select
-from sqlalchemy.ext.asyncio import AsyncConnection
+from sqlalchemy import Executable, select
 
-from urlshortener.database.base import Database
+from urlshortener.database.base import Database, Rows, fetch_all
 from urlshortener.database.schema import links
 from urlshortener.links.link import Link
 from urlshortener.links.selection import (
@@ -31,8 +30,6 @@ from urlshortener.links.sql_orders import IndexRange, index_ranges, sorting_stat
 from urlshortener.links.sql_selection import Conditions, FilterConditions, Term, count_statement
 from urlshortener.links.text_sample import TextSample
 
-Rows = Sequence[Row[*tuple[Any, ...]]]
-
 _SAMPLE_SIZE = 200
 _RARE = 0.02  # below this share of links, the clicks of each match are looked up separately
 _COMMON = 0.1  # if this share of links has a term, a scan soon finds a limited number of them
@@ -42,7 +39,7 @@ _NEWEST_IF_COMMON = 200  # tried first if the sample has a match, because all re
 _CHECKED_PER_LISTED = {CREATED: 400, CHANGED: 400, CLICKS: 200, LAST_CLICK: 200}
 _FIRST_CHECKED = 2_000
 _MAX_CHECKED = 20_000
-_CHECKED_WHILE_SORTING_ALL = 100_000  # checking this many links takes about as long as sorting a million
+_FULL_SORT_COST = 100_000  # sorting a million links takes about as long as checking this many
 _MANY = 20_000  # if this many links have a state, checking every link is faster than using the index of the state
 
 
@@ -69,6 +66,10 @@ class _Query:
     def is_for_deleted(self) -> bool:
         return self.filter.selection.state == DELETED
 
+    @property
+    def can_search_newest(self) -> bool:
+        return self.sort == CREATED and self.filter.can_search_newest
+
 
 class SqlLinkLists:
     """Implements the methods of LinkRepository that take a filter."""
@@ -80,7 +81,7 @@ class SqlLinkLists:
     async def page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
         query = _Query(self._conditions(selection), sort, after, limit + 1)  # one more, to detect another page
         has_filter = replace(selection, space=None) != ALL
-        if selection.is_search or (has_filter and sort != CREATED):
+        if query.filter.terms or (has_filter and sort != CREATED):
             rows = await self._search(query)
         else:
             rows = await self._read_in_order(query, query.filter.all(), is_fast=sort == CREATED and not has_filter)
@@ -97,14 +98,9 @@ class SqlLinkLists:
         """
         sample = await self._sample(query.filter)
         query = replace(query, filter=sample.filter)
-        may_fill_page = sample.matches > 0
-        if query.sort == CREATED:
-            if not query.filter.can_search_newest:
-                may_fill_page = True  # the newest links may be very different from the sample
-            elif rows := await self._search_newest(query, sample):
-                return rows
-        has_index = not (query.is_for_deleted and query.sort == CHANGED)
-        if may_fill_page and has_index and (rows := await self._scan_first_links(query, sample)) is not None:
+        if query.can_search_newest and (rows := await self._search_newest(query, sample)):
+            return rows
+        if _is_worth_scanning(query, sample) and (rows := await self._scan_first_links(query, sample)) is not None:
             return rows
         return await self._sort_all_matches(query, sample)
 
@@ -145,7 +141,7 @@ class SqlLinkLists:
                 return rows
             part = part.starting_after(*last[0])
         # The rest of the range may be short, for example because few links have clicks.
-        is_long = await self._read(part.select_last_key(1 + int(sample.matches * _CHECKED_WHILE_SORTING_ALL)))
+        is_long = await self._read(part.select_last_key(1 + int(sample.matches * _FULL_SORT_COST)))
         return None if is_long else [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)))]
 
     async def _sort_all_matches(self, query: _Query, sample: _Sample) -> Rows:
@@ -223,8 +219,14 @@ class SqlLinkLists:
     async def _read_codes(self, conditions: Conditions, limit: int) -> Sequence[str]:
         return [code for (code,) in await self._read(select(links.c.code).where(*conditions).limit(limit))]
 
-    async def _read(self, statement: Select[*tuple[Any, ...]], *, is_fast: bool = False) -> Rows:
-        async def work(connection: AsyncConnection) -> Rows:
-            return (await connection.execute(statement)).all()
+    async def _read(self, statement: Executable, *, is_fast: bool = False) -> Rows:
+        read = self._database.read if is_fast else self._database.read_slowly
+        return await read(partial(fetch_all, statement=statement))
 
-        return await (self._database.read if is_fast else self._database.read_slowly)(work)
+
+def _is_worth_scanning(query: _Query, sample: _Sample) -> bool:
+    """Whether checking links in the order of the list may fill the page."""
+    if query.is_for_deleted and query.sort == CHANGED:  # no index has this order
+        return False
+    # The newest links may differ from the sample, so they are checked unless an index has already searched them.
+    return sample.matches > 0 or (query.sort == CREATED and not query.can_search_newest)

@@ -8,11 +8,11 @@ from functools import partial
 from typing import Any, TypeVar
 from uuid import UUID
 
-from sqlalchemy import ColumnElement, Row, and_, case, delete, func, select, tuple_, update
+from sqlalchemy import ColumnElement, and_, case, delete, func, select, tuple_, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.clock import utc_now
-from urlshortener.database.base import ChangeListener, Database, Insert, RowRefused, columns_of
+from urlshortener.database.base import ChangeListener, Database, Insert, RowRefused, columns_of, fetch_all
 from urlshortener.database.schema import (
     IS_CASE_VARIANT,
     LOOKUP_CODE,
@@ -39,7 +39,6 @@ from urlshortener.links.target_url import is_safe_location
 from urlshortener.messages import Message
 from urlshortener.telemetry import LOG
 
-AnyRow = Row[*tuple[Any, ...]]
 Result = TypeVar("Result")
 
 KEY_LIFETIME = timedelta(days=30)
@@ -135,7 +134,7 @@ class SqlLinkRepository:
         if not reused:
             return {}
         is_earlier = self._database.any_of(links.c.id, {row.link_id for row in reused.values()})
-        earlier = map(_link, await _all(connection, select(*_COLUMNS).where(is_earlier)))
+        earlier = map(_link, await fetch_all(connection, select(*_COLUMNS).where(is_earlier)))
         found = {link.id: link for link in _safe(earlier)}
         answers: dict[UUID, Link | InvalidRequest] = {}
         for draft, row in reused.items():
@@ -167,7 +166,7 @@ class SqlLinkRepository:
                 .where(self._database.any_of(links.c.id, missing))
                 .values(touched_at=_later(links.c.touched_at, self._now()))
             )
-            inserted |= {row.id: _link(row) for row in await _all(connection, touch.returning(*_COLUMNS))}
+            inserted |= {row.id: _link(row) for row in await fetch_all(connection, touch.returning(*_COLUMNS))}
         return dict(inserted)
 
     async def _release_keys(self, connection: AsyncConnection, drafts: Iterable[Draft]) -> None:
@@ -215,7 +214,7 @@ class SqlLinkRepository:
 
     async def find_case_variants(self) -> Collection[str]:
         statement = select(links.c.code).where(IS_CASE_VARIANT)
-        return {row[0] for row in await self._database.read(partial(_all, statement=statement))}
+        return {row[0] for row in await self._database.read(partial(fetch_all, statement=statement))}
 
     async def change(self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "") -> Link | None:
         values = {
@@ -252,7 +251,7 @@ class SqlLinkRepository:
 
     async def find_purged(self, since: datetime) -> Sequence[str]:
         statement = select(purged_links.c.code).where(purged_links.c.purged_at >= since)
-        return [row[0] for row in await self._database.read(partial(_all, statement=statement))]
+        return [row[0] for row in await self._database.read(partial(fetch_all, statement=statement))]
 
     async def restore(self, code: str, now: datetime, *, space: str = "", by: str = "") -> Link | None:
         restored = await self._change(code, {"deleted_at": None}, now, by, and_(IS_RESTORABLE, links.c.space == space))
@@ -270,7 +269,7 @@ class SqlLinkRepository:
         old = select(*_COLUMNS).where(links.c.code == code, condition).with_for_update()
 
         async def work(connection: AsyncConnection) -> list[Link]:
-            before = [_link(row) for row in await _all(connection, old)]
+            before = [_link(row) for row in await fetch_all(connection, old)]
             after = await self._update(connection, links.c.code == code, values, now) if before else []
             await record_changes(connection, self._database, before, after, by)
             return after
@@ -295,7 +294,7 @@ class SqlLinkRepository:
             )
             .returning(*_COLUMNS)
         )
-        rows = await _all(connection, statement)
+        rows = await fetch_all(connection, statement)
         if rows:
             await self._database.notify(connection, [row.code for row in rows])
         return [_link(row) for row in rows]
@@ -331,7 +330,9 @@ class SqlLinkRepository:
             # These links have changed since the page was read, so they may no longer match.
             conditions = FilterConditions(self._database, selection, self._now()).all()
             is_changed = self._database.any_of(links.c.code, changed)
-            matching = {row[0] for row in await _all(connection, select(links.c.code).where(is_changed, *conditions))}
+            matching = {
+                row[0] for row in await fetch_all(connection, select(links.c.code).where(is_changed, *conditions))
+            }
             return [link for link in locked if link.code in matching or link.code not in changed]
 
         return LinkPage(await self._change_locked(lock, change, now, by) if versions else [], page.next)
@@ -378,7 +379,7 @@ class SqlLinkRepository:
         keys = idempotency_keys.c
         joined = links.join(idempotency_keys, keys.link_id == links.c.id)
         created = select(*_COLUMNS).select_from(joined).where(_has_key(first_key, last_key, space), IS_NOT_DELETED)
-        rows = await self._database.read(partial(_all, statement=created.order_by(keys.key).limit(limit)))
+        rows = await self._database.read(partial(fetch_all, statement=created.order_by(keys.key).limit(limit)))
         return _safe(map(_link, rows))
 
     async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
@@ -386,7 +387,7 @@ class SqlLinkRepository:
         created = select(func.count()).where(_has_key(first_key, last_key, space))
         deleted = created.where(idempotency_keys.c.link_id.in_(select(links.c.id).where(~IS_NOT_DELETED)))
         statement = select(created.scalar_subquery() - deleted.scalar_subquery())
-        ((count,),) = await self._database.read_slowly(partial(_all, statement=statement))
+        ((count,),) = await self._database.read_slowly(partial(fetch_all, statement=statement))
         return int(count)
 
     async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:
@@ -394,7 +395,7 @@ class SqlLinkRepository:
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         statement = tag_counts_statement(self._database, limit, space)
-        rows = await self._database.read_slowly(partial(_all, statement=statement))
+        rows = await self._database.read_slowly(partial(fetch_all, statement=statement))
         return [TagCount(name, int(count)) for name, count in rows]
 
     async def page(
@@ -412,7 +413,7 @@ class SqlLinkRepository:
     async def clicks(self, codes: Collection[str]) -> Mapping[str, ClickTotal]:
         columns = link_clicks.c.code, link_clicks.c.clicks, link_clicks.c.last_click_at
         statement = select(*columns).where(self._database.any_of(link_clicks.c.code, codes))
-        rows = await self._database.read(partial(_all, statement=statement))
+        rows = await self._database.read(partial(fetch_all, statement=statement))
         return {code: ClickTotal(clicks, last_click_at) for code, clicks, last_click_at in rows}
 
     async def delete_old_keys(self, expired_before: datetime, limit: int) -> int:
@@ -424,13 +425,13 @@ class SqlLinkRepository:
         is_chosen = tuple_(keys.owner, keys.key).in_(select(chosen.c.owner, chosen.c.key))
         # RETURNING is needed, because SQLite's driver does not count the deleted rows of a statement with a CTE.
         statement = delete(idempotency_keys).where(is_chosen).returning(keys.owner, keys.key)
-        return len(await self._database.write(lambda connection: _all(connection, statement)))
+        return len(await self._database.write(lambda connection: fetch_all(connection, statement)))
 
     async def listen(self, listener: ChangeListener) -> None:
         await self._database.listen(listener)
 
     async def ping(self) -> None:
-        await self._database.read(lambda connection: _all(connection, select(1)))
+        await self._database.read(lambda connection: fetch_all(connection, select(1)))
 
     async def close(self) -> None:
         await self._database.close()
@@ -505,10 +506,6 @@ def _insert_links(database: Database) -> Insert:
     """Return a statement that inserts the links whose code is not in use, and returns the inserted links."""
     statement = database.insert(links, [*_DRAFT_COLUMNS, "updated_at", "touched_at"])
     return statement.on_conflict_do_nothing().returning(*_COLUMNS)  # type: ignore[return-value]
-
-
-async def _all(connection: AsyncConnection, statement: Any) -> Sequence[AnyRow]:
-    return (await connection.execute(statement)).all()
 
 
 def _link(row: Sequence[Any]) -> Link:

@@ -51,7 +51,7 @@ class FilterConditions:
 
     @property
     def terms_for_scan(self) -> frozenset[Term]:
-        """The terms that can be checked in every link within about half a second for a million links."""
+        """The terms that are cheap enough to check in every link."""
         return self.terms if has_only_ascii_case(self.selection.text) else self.terms - {"text"}
 
     def all(self, scanned: Collection[Term] = ()) -> Conditions:
@@ -189,6 +189,6 @@ def _has_state(state: str, now: datetime) -> ColumnElement[bool]:
         DISABLED: ~links.c.enabled,
         EXPIRED: and_(links.c.enabled, has_expired),
         SCHEDULED: and_(links.c.enabled, ~has_expired, links.c.starts_at > now),
-        # Otherwise, SQLite would expect few matches, and read all links to sort them by clicks.
+        # Most links are active. Without this hint, SQLite would expect few matches.
         ACTIVE: without_index(and_(links.c.enabled, ~has_expired, has_started)),
     }[state]

@@ -33,7 +33,7 @@ class TextSample:
         return len(found) / self._size
 
     def rarest_part(self, text: str) -> str:
-        """Return the part of a text that the index finds fastest. It has at least three characters if the text has."""
+        """Return the part of a text that the index finds fastest. If no part is rare, return the whole text."""
         return min(self._rare_parts(text), key=lambda part: (self.share_found(part), -len(part)), default=text)
 
     def _rare_parts(self, text: str) -> Iterator[str]:

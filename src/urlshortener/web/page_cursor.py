@@ -32,10 +32,7 @@ def parse_cursor(text: str, sort: str = CREATED) -> PageCursor:
         cursor_sort, value, link = _decode(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))
         if cursor_sort != sort or isinstance(value, int) is not (sort == CLICKS):
             raise ValueError
-        if value.tzinfo is None if isinstance(value, datetime) else not 0 <= value <= _MAX_CLICKS:
-            raise ValueError
-        if isinstance(value, datetime):
-            value = value.astimezone(UTC)
+        value = _check_value(value)
         if sort not in (CLICKS, LAST_CLICK):
             return PageCursor(value, UUID(link))
         if not is_link_key(link):
@@ -45,3 +42,12 @@ def parse_cursor(text: str, sort: str = CREATED) -> PageCursor:
         raise InvalidParameter(
             Message("cursor must be the next_cursor of another page of the same list."), "cursor"
         ) from None
+
+
+def _check_value(value: datetime | int) -> datetime | int:
+    """Return a value that the database can compare. Raises ValueError or OverflowError."""
+    if isinstance(value, int) and 0 <= value <= _MAX_CLICKS:
+        return value
+    if isinstance(value, datetime) and value.tzinfo is not None:
+        return value.astimezone(UTC)
+    raise ValueError

@@ -113,7 +113,7 @@ def html_response(content: str, status: int = 200) -> Response:
 
 
 async def render_text(template: str, **values: Any) -> str:
-    """Render a template, and yield to the event loop about four times a millisecond.
+    """Render a template, and yield to the event loop about every 0.25 ms.
 
     A thread would delay redirects for longer, because it keeps Python's global lock (GIL) for 5 ms at a time.
     """
