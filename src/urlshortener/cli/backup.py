@@ -1,8 +1,9 @@
 """`urlshortener backup`: write all data of `urlshortener run` to a file, while the service is running."""
 
 import argparse
-import contextlib
+import os
 import re
+from datetime import timedelta
 from pathlib import Path
 
 from urlshortener.bootstrap.backup import back_up
@@ -25,10 +26,13 @@ async def run(settings: Settings, arguments: argparse.Namespace) -> int:
 
 
 def _file(path: Path, *, is_folder: bool) -> Path:
-    """Return the path of the new backup."""
-    with contextlib.suppress(OSError):  # `back_up` reports it
-        is_folder = is_folder or path.is_dir()
-    return path / f"urlshortener-{utc_now():%Y%m%dT%H%M%SZ}.tar.gz" if is_folder else path
+    """Return the path of the new backup. If it cannot be used, `back_up` reports the error."""
+    if not is_folder and not os.path.isdir(path):  # noqa: PTH112  # unlike Path, os.path ignores all errors
+        return path
+    time = utc_now()
+    while os.path.exists(file := path / f"urlshortener-{time:%Y%m%dT%H%M%SZ}.tar.gz"):  # noqa: PTH110
+        time += timedelta(seconds=1)  # the previous backup may have begun in the same second
+    return file
 
 
 def _delete_old(new: Path, keep: int) -> None:
