@@ -100,7 +100,9 @@ async def test_a_click_that_is_retried_on_another_shortener_is_counted_once(syst
         assert set(request_ids(failing)) < set(request_ids(healthy)), "both attempts have the same id"
         assert (len(request_ids(failing)), len(set(request_ids(healthy)))) == (retried, clicks)
         await asyncio.to_thread(wait_until, lambda: metric(system, "events_retried") == retried, "retries", 10)
-        assert metric(system, "events_counted") == clicks
+        # The last click may not have been retried, and may be in a later batch.
+        await asyncio.to_thread(wait_until, lambda: metric(system, "events_counted") >= clicks, "clicks", 10)
+        assert (metric(system, "events_counted"), metric(system, "events_retried")) == (clicks, retried)
         counts = (await client.get(f"{system.analytics}/api/v1/analytics/cat")).json()
         assert counts["access_count"] == clicks
 
