@@ -27,7 +27,7 @@ INTERPRETATION = (
     "with the requested tags were followed on 50 past days. In the first view of such a tag, a browser requests the "
     "clicks after the page; without scripts, the page waits for them. Their sums then stay in memory. "
     "`Different searches` are parts of the code, tags or target of random links. Each of the other rows "
-    "repeats one request. The `slow cases` are explained in decisions/0019-finding-links.md. "
+    "repeats one request. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
     "a second. With SQLite, one process on one core does everything. With PostgreSQL, analytics-service serves the "
     "pages from another core than that of the redirects."
@@ -43,6 +43,10 @@ _FILTERS = {
     "search with one match": f"q={traffic.code_of(7)}",
     "search without a match": "q=giraffe",
     "search that matches every link": "q=newsletter",
+    "search with 60,000 matches, all old": "q=imported",
+    "search without a match, for words that every link has": "q=com/news",
+    "a common tag and a common text that no link has both": "tag=shop&q=unused",
+    "a domain without links": "domain=shop.example.com",
     "a tag": f"tag={_TAG}",
     "a tag of 60,000 old links": "tag=imported",
     "disabled links": "state=disabled",
@@ -65,11 +69,6 @@ _ORDERS_AND_TOTALS = {
     "total of a tag of 1 link in 8": "tag=shop&total=true",
     "total of a search that matches every link": "q=newsletter&total=true",
     "total of a search that matches 1 link in 16": "q=page/a&total=true",
-}
-_SLOW_CASES = {
-    "slow case: search with 60,000 matches, all old": "q=imported",
-    "slow case: search without a match, for words that every link has": "q=com/news",
-    "slow case: a common tag and a common text that no link has both": "tag=shop&q=unused",
 }
 _SEARCHES = 400
 _KEEP_DAYS_IN_STATS = """
@@ -97,7 +96,7 @@ def measure(run: Run) -> None:
 
 
 def _measure_all(run: Run, database: str, api: Service, pages: Service, count: int) -> None:
-    for queries, limit in ((_FILTERS | _SLOW_CASES, _FAST_MS), (_ORDERS_AND_TOTALS, _SLOW_MS)):
+    for queries, limit in ((_FILTERS, _FAST_MS), (_ORDERS_AND_TOTALS, _SLOW_MS)):
         _measure(run, f"{database}, API", api, {name: f"/api/v1/urls?{q}" for name, q in queries.items()}, limit)
     _measure_searches(run, database, api, count)
     _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)

@@ -14,9 +14,11 @@ import sqlalchemy as sa
 from tests.links.stores import NOW, draft, later, migrated_database, opened
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
-from urlshortener.database import sqlite
+from urlshortener.database import sqlite_search
 from urlshortener.database.schema import links
+from urlshortener.database.search import SearchScope
 from urlshortener.links import sql_lists
+from urlshortener.links.filter_sample import FilterSample
 from urlshortener.links.link import Change, Link
 from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LAST_CLICK, SORTS, LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
@@ -32,6 +34,13 @@ _FILTERS: Sequence[tuple[LinkFilter, Callable[[Link], bool]]] = (
     (LinkFilter("ΠΡΟΣΦΟΡΈ"), lambda link: link.title == _TITLES[3]),
     (LinkFilter("セール", tag="often"), lambda link: link.title == _TITLES[4] and "often" in link.tags),
     (LinkFilter(domain="b.example"), lambda link: "b.example" in link.target),
+    (LinkFilter("sale", domain="b.example"), lambda link: link.title == _TITLES[1] and "b.example" in link.target),
+    (LinkFilter("example", tag="old"), lambda link: "old" in link.tags),
+    (LinkFilter("example", state="deleted"), lambda link: True),
+    (
+        LinkFilter("a.example/", created_after=later(3), created_before=later(12)),
+        lambda link: "a.example" in link.target and later(3) <= link.created_at < later(12),
+    ),
     (LinkFilter(state="disabled"), lambda link: not link.enabled),
     (LinkFilter(created_before=later(9)), lambda link: link.created_at < later(9)),
     (LinkFilter(tag="often", state="deleted"), lambda link: "often" in link.tags),
@@ -98,16 +107,17 @@ async def catalogue(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIter
 
 
 @pytest.mark.parametrize(
-    ("estimate", "checked"),
-    [(0.0, 5), (0.05, 9), (1.0, 9), (1.0, 1_000)],
-    ids=["rare", "some links", "common", "common, and all links are checked"],
+    ("estimate", "rest", "checked"),
+    [(0.0, 1.0, 5), (0.05, 1.0, 9), (0.05, 0.0, 99), (1.0, 1.0, 9), (1.0, 1.0, 1_000)],
+    ids=["rare", "some links", "the rest of the filter is rare", "common", "common, and all links are checked"],
 )
 async def test_lists_and_totals_do_not_depend_on_the_sample(
-    catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch, estimate: float, checked: int
+    catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch, estimate: float, rest: float, checked: int
 ) -> None:
-    async def sample(_: object, conditions: FilterConditions) -> sql_lists._Sample:
-        narrowed = replace(conditions, indexed_text=conditions.selection.text[-3:])
-        return sql_lists._Sample(narrowed, estimate, dict.fromkeys(conditions.terms_for_scan, estimate))
+    async def sample(_: object, conditions: FilterConditions) -> FilterSample:
+        narrowed = replace(conditions, parts={term: [text[:3], text[-3:]] for term, text in conditions.texts.items()})
+        candidates = dict.fromkeys(conditions.terms, estimate)
+        return FilterSample(narrowed, estimate, rest, candidates, [later(13), later(7.5), later(1)])
 
     monkeypatch.setattr(sql_lists.SqlLinkLists, "_sample", sample)
     monkeypatch.setattr(sql_lists, "_MAX_CHECKED", checked)
@@ -115,7 +125,7 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
     monkeypatch.setattr(sql_lists, "_FULL_SORT_COST", 12)
     monkeypatch.setattr(sql_lists, "_NEWEST", 8)
     monkeypatch.setattr(sql_lists, "_NEWEST_IF_COMMON", 5)
-    monkeypatch.setattr(sqlite, "_MAX_DISORDER", 3)
+    monkeypatch.setattr(sqlite_search, "_MAX_DISORDER", 3)
     for (selection, is_match), sort in product(_FILTERS, SORTS):
         is_deleted = selection.state == "deleted"
         matches = [link for link in catalogue.links if is_match(link) and (link.deleted_at is not None) == is_deleted]
@@ -145,6 +155,6 @@ async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
     async with opened(SqlLinkRepository(database)) as store:
         await store.add_many([draft(f"link-{number}", title=title) for number, title in enumerate(titles)])
         for title in titles:
-            with_index = await find(database.link_contains(title))
+            with_index = await find(database.search.look_up_texts([title], SearchScope()))
             assert title in with_index
-            assert await find(database.row_contains(title)) == with_index, title
+            assert await find(database.search.contains(title)) == with_index, title

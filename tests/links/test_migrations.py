@@ -20,6 +20,7 @@ from urlshortener.database.postgresql_connect import Servers
 from urlshortener.database.schema import links, metadata
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links.link import Link
+from urlshortener.links.selection import LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
 
 T = TypeVar("T")
@@ -138,6 +139,18 @@ async def test_existing_links_are_added_to_the_index_of_tags(empty_database: Emp
         lambda connection: connection.scalars(sa.text("SELECT tag FROM links_search_tags"))
     )
     assert sorted(indexed) == ['größe "7"', "pet", "pet"]
+
+
+async def test_existing_links_are_found_by_a_search_after_an_upgrade(empty_database: EmptyDatabase) -> None:
+    async def create(connection: AsyncConnection) -> None:
+        await connection.run_sync(migrations.upgrade_to, "0023")
+        values = {"id": draft().id, "code": "cat", "target": "https://example.com/", "title": "Größe 🐈 7"}
+        await connection.execute(sa.insert(links).values(**values, created_at=NOW, updated_at=NOW, touched_at=NOW))
+
+    await empty_database.do(create)
+    await empty_database.migrate()
+    async with opened(SqlLinkRepository(empty_database.connect())) as store:
+        assert await store.find_codes(LinkFilter("ÖßE 🐈", created_after=NOW), 5) == ["cat"]
 
 
 @pytest.mark.parametrize("empty_database", ["postgresql"], indirect=True)

@@ -168,8 +168,9 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
         assert not re.search(r"Seq Scan|\bSCAN links$", plan, re.MULTILINE), f"{name}: {plan}"
         assert name == "a deletion of expired keys" or not re.search("Sort|TEMP B-TREE", plan), f"{name}: {plan}"
     for selection, index in (
-        (LinkFilter("code4321"), r"links_search\b"),
-        (LinkFilter(domain="evil.example"), r"links_search\b"),
+        (LinkFilter("code4321"), r"links_search(_by_period)?\b"),
+        (LinkFilter("code4321", tag="sale"), r"links_search(_by_period)?\b"),
+        (LinkFilter(domain="evil.example"), r"(?s)links_search(_by_period)?\b.*links_expired_url"),
         (LinkFilter(tag="sale"), "links_search_tags|links_tags"),
         (LinkFilter(state="disabled"), "links_disabled"),
         (LinkFilter(state="expired"), "links_with_end"),
@@ -198,6 +199,17 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
     ):
         await store.count(selection)
         assert index in await database.plan(-1), selection
+
+
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+@pytest.mark.parametrize("selection", [LinkFilter("code1"), LinkFilter("code1", created_after=later(5))])
+async def test_postgresql_searches_old_links_by_period(database: RecordingDatabase, selection: LinkFilter) -> None:
+    """A fifth of the links match, but none of the newest 30,000. The sample has the oldest links."""
+    page = await SqlLinkRepository(database).page(10, selection=replace(selection, space=FIRST_SPACE))
+    assert page.links[0].code == "code19999"
+    plan = await database.plan(-1)
+    assert re.search("Index Cond: .*links_search_trigrams.*links_search_periods", plan), plan
+    assert "links_created" not in plan, plan
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)

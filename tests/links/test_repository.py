@@ -28,7 +28,7 @@ from tests.links.stores import (
 from tests.local_servers.postgresql import PostgresqlPair
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
-from urlshortener.database import migrations, postgresql, sqlite
+from urlshortener.database import migrations, postgresql, sqlite, sqlite_search
 from urlshortener.database.base import Database
 from urlshortener.database.schema import idempotency_keys, links
 from urlshortener.errors import (
@@ -40,7 +40,7 @@ from urlshortener.errors import (
     KeyReused,
     StoreUnavailable,
 )
-from urlshortener.links import sql_lists
+from urlshortener.links import filter_sample, sql_lists
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import IF_NONE, PURGED_TARGET, Change, ClickTotal, Draft, Link
 from urlshortener.links.selection import LinkFilter, LinkPage
@@ -607,7 +607,7 @@ async def test_pages_contain_every_link_once_newest_first_without_deleted_links(
 
 def _scan_for_every_term(monkeypatch: pytest.MonkeyPatch) -> None:
     """Search for texts, tags and domains without their indexes, as if most links had them."""
-    monkeypatch.setattr(sql_lists._Sample, "terms_above", lambda sample, _: frozenset(sample.candidates))
+    monkeypatch.setattr(filter_sample.FilterSample, "terms_to_check", property(lambda sample: sample.filter.terms))
 
 
 @pytest.fixture
@@ -708,7 +708,7 @@ async def test_a_search_continues_after_the_newest_matches(
     store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sql_lists, "_NEWEST", 5)
-    monkeypatch.setattr(sqlite, "_MAX_DISORDER", 2)
+    monkeypatch.setattr(sqlite_search, "_MAX_DISORDER", 2)
     drafts = [replace(draft(f"code-{n}", tags=("a",) * (n % 3 > 0)), created_at=later(n // 2)) for n in range(40)]
     for each in drafts:
         await store.add_many([each])

@@ -1,40 +1,39 @@
-"""Chooses the part of a text that is looked up in the search index."""
-
-from collections.abc import Callable
+"""Chooses the parts of a text that are looked up in the search index."""
 
 import pytest
 
-from urlshortener.database.postgresql import PostgresqlDatabase
 from urlshortener.links.text_sample import TextSample
 
-_TEXTS = [f"https://example.com/page/{number:03}?from=news" for number in range(100)]
-_IN_WORDS = PostgresqlDatabase.as_indexed
-
-
-def _sample(as_indexed: Callable[[str], str] = str.lower, size: int = len(_TEXTS)) -> TextSample:
-    return TextSample(_TEXTS, size, as_indexed)
+_TEXTS = [
+    f"https://example.com/{'red' if n < 50 else 'blue'}/{'hat' if n % 2 else 'cap'}/{n:03}?f=news" for n in range(100)
+]
 
 
 @pytest.mark.parametrize(
     ("text", "part"),
     [
-        ("https://example.com/page/shoes?from=news", "e/shoes?f"),
-        ("HTTPS://EXAMPLE.COM/PAGE/Shoes", "E/Shoes"),
+        ("https://example.com/red/shoes?f=news", "d/shoes?f"),
+        ("HTTPS://EXAMPLE.COM/RED/Shoes", "D/Shoes"),
         ("giraffe", "giraffe"),
-        ("example.com", "example.com"),  # no part is rare
-        ("/042?from=newsletter", "wsletter"),  # rarer than `/042?f`, which one link has
-        ("", ""),
+        ("com/news", "m/ne"),  # every link has these words
+        ("/042?f=newsletter", "wsletter"),  # rarer than `/042?f`, which one link has
+        ("io", "io"),
     ],
 )
 def test_trigrams_that_most_links_have_are_not_looked_up(text: str, part: str) -> None:
-    assert _sample().rarest_part(text) == part
+    assert TextSample(_TEXTS, len(_TEXTS)).parts_to_look_up(text) == [part]
+
+
+@pytest.mark.parametrize(("text", "parts"), [("example.com", ["exa"]), ("example.com/red", ["m/r"]), ("İİİ", ["İİİ"])])
+def test_one_trigram_is_enough_if_the_others_find_the_same_links(text: str, parts: list[str]) -> None:
+    assert TextSample([f"{each} İİİ" for each in _TEXTS], len(_TEXTS)).parts_to_look_up(text) == parts
+
+
+def test_common_trigrams_are_combined_if_they_narrow_down_the_search() -> None:
+    sample = TextSample(["abc bcd", "abc", "bcd", "other"], 4)
+    assert sample.parts_to_look_up("abcd") == ["abc", "bcd"]
+    assert (sample.share_found("abc"), sample.share_found("abc", "bcd")) == (0.5, 0.25)
 
 
 def test_a_small_database_is_searched_for_the_whole_text() -> None:
-    assert _sample(size=10_000).rarest_part("example.com/page/shoes") == "example.com/page/shoes"
-
-
-def test_postgresql_finds_links_that_have_the_same_words_in_another_order() -> None:
-    assert _sample().share_found("com/news") == 0
-    assert _sample(_IN_WORDS).share_found("com/news") == 1
-    assert _sample(_IN_WORDS).share_found("com/ews") == 0
+    assert TextSample(_TEXTS, 10_000).parts_to_look_up("example.com/red/shoes") == ["example.com/red/shoes"]

@@ -3,12 +3,13 @@
 import dataclasses
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Any, Protocol, TypeAlias, TypeVar
 
 from sqlalchemy import BindParameter, Column, ColumnElement, Executable, Row, Table
 from sqlalchemy.dialects import postgresql, sqlite
 from sqlalchemy.ext.asyncio import AsyncConnection
+
+from urlshortener.database.search import LinkSearch
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -45,11 +46,7 @@ class Database(Protocol):
     has_replica: bool
     """Whether `read_replica` may query a different server than `read`."""
 
-    min_share_for_scan: float
-    """If the index of a text or a tag returns this share of all links, checking every link is faster."""
-
-    finds_newest_texts: bool
-    """Whether `link_contains` supports the argument `newest`."""
+    search: LinkSearch
 
     def insert(self, table: Table, columns: Sequence[str]) -> Insert:
         """Return an INSERT statement for any number of rows with these columns. Execute it with `parameters(rows)`."""
@@ -80,34 +77,6 @@ class Database(Protocol):
         `item` is a dataclass with a field for each column to read. Each row is returned as an instance of this
         dataclass. The method is optimised for redirects, and does not support binary columns.
         """
-        ...
-
-    def link_contains(
-        self, text: str, newest: int | None = None, before: datetime | None = None
-    ) -> ColumnElement[bool]:
-        """Return the condition that a link contains this text, regardless of case.
-
-        The code, the title, the tags (as JSON) and the first 256 characters of the target are searched. The text must
-        have at least 3 characters.
-
-        By default, all links are searched with an index, which is slow if many of them match. If `finds_newest_texts`
-        is true, `newest` limits the search to about this number of matches, beginning with the newest. Links created
-        after `before` may then be skipped.
-
-        Without `newest`, do not sort by an indexed column: PostgreSQL might then check every link in that order.
-        """
-        ...
-
-    def row_contains(self, text: str) -> ColumnElement[bool]:
-        """Like `link_contains`, but checks each link. This is several times faster if `has_only_ascii_case(text)`."""
-        ...
-
-    def as_indexed(self, text: str) -> str:
-        """Return a text roughly as the index of `link_contains` sees it, before it is split into trigrams."""
-        ...
-
-    def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
-        """Return the condition that a link has this tag. Unlike `link_contains`, it always supports `newest`."""
         ...
 
     def for_large_join(self, column: ColumnElement[str]) -> ColumnElement[str]:

@@ -8,10 +8,8 @@ commit that is waiting for a standby would then report success (see shielded_tas
 """
 
 import asyncio
-import re
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime
 from functools import lru_cache
 from typing import Any, NoReturn, TypeVar
 
@@ -21,19 +19,13 @@ from sqlalchemy import (
     Select,
     Table,
     Text,
-    and_,
     any_,
     bindparam,
-    case,
     cast,
-    collate,
-    column,
     func,
     literal,
     literal_column,
-    or_,
     select,
-    table,
     text,
     type_coerce,
 )
@@ -60,17 +52,9 @@ from urlshortener.database.postgresql_connect import (
     sqlstate,
 )
 from urlshortener.database.postgresql_listen import CHANNEL, NotificationListener
-from urlshortener.database.schema import (
-    HAS_TAGS,
-    SEARCHED_LENGTH,
-    SEARCHED_TEXT,
-    START_OF_TARGET,
-    UtcTime,
-    has_only_ascii_case,
-    links,
-    searched_text,
-    without_index,
-)
+from urlshortener.database.postgresql_search import PostgresqlSearch
+from urlshortener.database.schema import UtcTime
+from urlshortener.database.search import LinkSearch
 from urlshortener.database.shielded_tasks import ShieldedTasks
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
@@ -87,8 +71,6 @@ from urlshortener.telemetry import (
 
 Item = TypeVar("Item")
 T = TypeVar("T")
-
-_tags = table("links_search_tags", column("tag"), column("created_at", UtcTime()), column("link"))  # see migration 0023
 
 PREPARE_SECONDS = 1.5  # time limit for the statements that SQLAlchemy sends on each new connection
 ACQUIRE_SECONDS = 1.0
@@ -111,8 +93,13 @@ READ_CONNECTIONS = 7
 REPLICA_CONNECTION_SECONDS = 300
 READ_SETTINGS = {"statement_timeout": "900ms", "default_transaction_read_only": "on"}
 SLOW_READ_SECONDS = 4.0
-# The best plan for a list depends on the values in its filter. Compiling a plan (JIT) takes longer than it saves.
-SLOW_READ_SETTINGS = {**READ_SETTINGS, "statement_timeout": "4s", "plan_cache_mode": "force_custom_plan", "jit": "off"}
+SLOW_READ_SETTINGS = {
+    **READ_SETTINGS,
+    "statement_timeout": "4s",
+    "plan_cache_mode": "force_custom_plan",  # the best plan for a list depends on the values in its filter
+    "jit": "off",  # compiling a plan takes longer than it saves
+    "work_mem": "32MB",  # if the result of a lookup does not fit, PostgreSQL computes the trigrams of each link again
+}
 
 # The position in the write-ahead log (WAL) up to which this replica has applied changes. The result has no row if the
 # server is not a replica (for example, a former primary that does not know about the failover), or if it does not
@@ -120,8 +107,6 @@ SLOW_READ_SETTINGS = {**READ_SETTINGS, "statement_timeout": "4s", "plan_cache_mo
 _REPLAYED = text(
     "SELECT pg_last_wal_replay_lsn() - '0/0'::pg_lsn WHERE pg_is_in_recovery() AND EXISTS (TABLE pg_stat_wal_receiver)"
 )
-
-_BETWEEN_WORDS = re.compile(r"[\W_]+")
 
 MIGRATION_LOCK = 7_263_016_405_511_870  # an arbitrary number, which must be the same in all versions
 
@@ -167,8 +152,7 @@ class PostgresqlDatabase:
     There are separate connection pools for writes, reads and replicas, so that commits that hang never block reads.
     """
 
-    min_share_for_scan = 0.35
-    finds_newest_texts = False  # pg_trgm has no order
+    search: LinkSearch = PostgresqlSearch()
 
     def __init__(self, servers: Servers, read_servers: Servers | None = None) -> None:
         self.has_replica = read_servers is not None
@@ -209,39 +193,6 @@ class PostgresqlDatabase:
         # The statement is the same for any number of values, so it is prepared once.
         array = values if isinstance(values, BindParameter) else list(values)
         return column == any_(type_coerce(array, postgresql.ARRAY(column.type)))
-
-    def link_contains(
-        self, text: str, newest: int | None = None, before: datetime | None = None
-    ) -> ColumnElement[bool]:
-        return _contains(func.lower(collate(SEARCHED_TEXT, "default")), text)
-
-    def row_contains(self, text: str) -> ColumnElement[bool]:
-        if not has_only_ascii_case(text):
-            return without_index(self.link_contains(text))
-        # This may be evaluated for every link, so it avoids two slow operations: `substr`, and the rules of a locale.
-        is_short = func.octet_length(links.c.target) <= SEARCHED_LENGTH
-        searched = searched_text(case((is_short, links.c.target), else_=START_OF_TARGET))
-        is_in_target = and_(is_short, links.c.target.contains(text, autoescape=True))  # faster than converting the case
-        contains = or_(is_in_target, func.strpos(func.lower(collate(searched, "C")), text.lower()) > 0)
-        if "i" in text.lower():  # it is also the lower case of the Turkish İ
-            has_turkish_i = or_(links.c.title.contains("İ"), type_coerce(links.c.tags, Text).contains("İ"))
-            contains = or_(contains, and_(has_turkish_i, self.link_contains(text)))
-        return without_index(contains)
-
-    @staticmethod
-    def as_indexed(text: str) -> str:
-        return _BETWEEN_WORDS.sub("  ", text.lower())  # pg_trgm ignores everything except letters and digits
-
-    def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
-        if newest is None:
-            items = func.jsonb_build_array(literal(tag, Text))
-            return and_(HAS_TAGS, cast(links.c.tags, postgresql.JSONB).contains(items))
-        tagged = select(_tags.c.link).where(_tags.c.tag == tag)
-        if before is not None:
-            tagged = tagged.where(_tags.c.created_at <= before)
-        tagged = tagged.order_by(_tags.c.created_at.desc(), _tags.c.link.desc()).limit(newest)
-        # With IN, PostgreSQL could repeat the subquery for each link if it has no statistics yet.
-        return links.c.id == any_(func.array(tagged.scalar_subquery()))
 
     def for_large_join(self, column: ColumnElement[str]) -> ColumnElement[str]:
         return column.concat(literal_column("''"))  # no index has this expression, so PostgreSQL uses a hash join
@@ -325,15 +276,6 @@ class PostgresqlDatabase:
 def _select(item: type, table: Table, key: ColumnElement[str]) -> Select[Any]:
     values = bindparam("values", type_=postgresql.ARRAY(key.type))
     return select(*columns_of(item, table)).where(key == any_(values))
-
-
-def _contains(searched: ColumnElement[str], text: str) -> ColumnElement[bool]:
-    """Return the condition that a lower-case expression contains `text`.
-
-    The database converts `text` to lower case, because Python converts some letters differently.
-    """
-    escaped = re.sub(r"([\\%_])", r"\\\1", text)
-    return searched.like(func.lower(collate(literal(f"%{escaped}%"), "default")))
 
 
 def _sent_type(column: ColumnElement[Any]) -> TypeEngine[Any]:

@@ -194,12 +194,7 @@ def searched_text(start_of_target: ColumnElement[str]) -> ColumnElement[str]:
 
 
 SEARCHED_TEXT = searched_text(START_OF_TARGET)
-"""The search indexes contain the same expression (migrations 0010 and 0022)."""
-
-
-def has_only_ascii_case(searched: str) -> bool:
-    """Whether only ASCII letters in a text have an upper and a lower case. This is also true for Japanese."""
-    return all(character.isascii() or character.lower() == character.upper() for character in searched)
+"""The search indexes contain the same expression (migrations 0010, 0022 and 0024)."""
 
 
 def without_index(condition: ColumnElement[bool]) -> ColumnElement[bool]:

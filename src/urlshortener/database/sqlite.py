@@ -11,7 +11,6 @@ import sqlite3
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, TypeVar
@@ -26,13 +25,9 @@ from sqlalchemy import (
     Connection,
     Table,
     TextClause,
-    and_,
-    column,
     event,
     func,
-    literal_column,
     select,
-    table,
     text,
 )
 from sqlalchemy.dialects import sqlite
@@ -44,8 +39,10 @@ from sqlalchemy.pool import ConnectionPoolEntry
 from urlshortener.database import migrations
 from urlshortener.database.base import ChangeListener, RowRefused, columns_of
 from urlshortener.database.migrations import MigrationOutcome
-from urlshortener.database.schema import SEARCHED_TEXT, TextList, UtcTime, has_only_ascii_case, links
+from urlshortener.database.schema import TextList, UtcTime
+from urlshortener.database.search import LinkSearch
 from urlshortener.database.shielded_tasks import ShieldedTasks
+from urlshortener.database.sqlite_search import SqliteSearch
 from urlshortener.database.tracing import trace_statements
 from urlshortener.errors import ConfigError, OutcomeUnknown, StoreUnavailable
 from urlshortener.messages import Message
@@ -53,15 +50,6 @@ from urlshortener.telemetry import LOG
 
 Item = TypeVar("Item")
 T = TypeVar("T")
-
-_search = table("links_search", column("rowid"), column("links_search"))  # a full-text index, see migration 0010
-_tags = table("links_search_tags", column("tag"), column("link"))  # see migration 0020
-
-_ROW: ColumnElement[int] = literal_column("links.rowid")
-_MAX_ROW = 2**63 - 1
-_MAX_DISORDER = 1_000
-# Letters that neither `upper` nor `casefold` returns: capital ß, final sigma, and the micro, ohm and angstrom signs.
-_SECOND_FORMS = "\u1e9e\u03c2\u00b5\u2126\u212b"
 
 READERS = 4
 _SMALL_CACHE = "PRAGMA cache_size=-512"  # in KiB, for each reader; the operating system caches the file too
@@ -117,8 +105,7 @@ class SqliteDatabase:
     """
 
     has_replica = False
-    min_share_for_scan = 0.6
-    finds_newest_texts = True
+    search: LinkSearch = SqliteSearch()
 
     def __init__(self, path: Path, *, is_shared: bool = False) -> None:
         _make_folder(path)
@@ -139,23 +126,6 @@ class SqliteDatabase:
 
     def any_of(self, column: ColumnElement[Any], values: Collection[Any] | BindParameter[Any]) -> ColumnElement[bool]:
         return column.in_(values)
-
-    def link_contains(
-        self, text: str, newest: int | None = None, before: datetime | None = None
-    ) -> ColumnElement[bool]:
-        phrase = '"{}"'.format(text.replace('"', '""'))
-        return _is_among(_search.c.rowid, _search.c.links_search.match(phrase), newest, before)
-
-    def row_contains(self, text: str) -> ColumnElement[bool]:
-        if has_only_ascii_case(text):  # LIKE only ignores the case of ASCII letters
-            return SEARCHED_TEXT.contains(text, autoescape=True)
-        return SEARCHED_TEXT.bool_op("GLOB")(f"*{''.join(map(_in_any_case, text))}*")
-
-    def as_indexed(self, text: str) -> str:
-        return text.lower()
-
-    def link_has_tag(self, tag: str, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
-        return _is_among(_tags.c.link, _tags.c.tag == tag, newest, before)
 
     def for_large_join(self, column: ColumnElement[str]) -> ColumnElement[str]:
         return column  # SQLite has only one kind of join
@@ -361,53 +331,6 @@ def _enable_wal(cursor: Any) -> None:
                 raise
             time.sleep(0.01)
     cursor.execute("PRAGMA journal_mode=WAL")
-
-
-def _in_any_case(character: str) -> str:
-    """Return a GLOB pattern for all characters that the search index treats like this one."""
-    folded = _fold(character)
-    forms = {character, folded, folded.upper(), folded.title(), *_SECOND_FORMS}
-    same = sorted(form for form in forms if len(form) == 1 and _fold(form) == folded)
-    return f"[{''.join(same)}]" if len(same) > 1 or character in "*?[" else character
-
-
-def _fold(character: str) -> str:
-    """Apply Unicode's simple case folding, which never turns one letter into two."""
-    return next(form for form in (character.casefold(), character.lower(), character) if len(form) == 1)
-
-
-def _is_among(
-    row: ColumnElement[int], condition: ColumnElement[bool], newest: int | None, before: datetime | None
-) -> ColumnElement[bool]:
-    """Return the condition that a search in an index finds a link. `row` is the column with the link's row number."""
-    matches = select(row).where(condition)
-    if newest is None:
-        return _ROW.in_(matches)
-    if before is not None:
-        matches = matches.where(row <= _last_row(before))
-    (found,) = matches.order_by(row.desc()).limit(newest).cte().c  # rows are numbered in the order of their creation
-    return and_(_ROW.in_(select(found)), _is_newer_than(select(func.min(found)).scalar_subquery()))
-
-
-def _is_newer_than(row: ColumnElement[int]) -> ColumnElement[bool]:
-    """Return the condition that a link is newer than all links up to this row number.
-
-    Links that are created together have the same time, and are listed by id. If a search found only some of them, the
-    list would skip the others.
-    """
-    latest = select(func.max(links.c.created_at)).where(_ROW.between(row - _MAX_DISORDER, row)).correlate(None)
-    return (links.c.created_at > latest.scalar_subquery()).is_(True)  # IS keeps SQLite from using the index of times
-
-
-def _last_row(before: datetime) -> ColumnElement[int]:
-    """Return an upper bound for the row numbers of the links created at this time or earlier.
-
-    Links that are created at almost the same time may be stored in another order. So the bound includes up to
-    _MAX_DISORDER later links.
-    """
-    later = select(_ROW).where(links.c.deleted_at.is_(None), links.c.created_at > before)
-    found = later.order_by(links.c.created_at, links.c.id).offset(_MAX_DISORDER).limit(1).scalar_subquery()
-    return func.coalesce(found, _MAX_ROW)
 
 
 def _lock_at_begin(engine: AsyncEngine) -> None:

@@ -4,15 +4,16 @@ The fastest query depends on how many links match. Neither database can estimate
 statistics at all. So this module checks a sample of links and chooses the query (docs/decisions/0019-finding-links.md).
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
 from sqlalchemy import Executable, select
 
-from urlshortener.database.base import Database, Rows, fetch_all
+from urlshortener.database.base import Database, Rows, columns_of, fetch_all
 from urlshortener.database.schema import links
+from urlshortener.links.filter_sample import RARE, SAMPLE_SIZE, FilterSample
 from urlshortener.links.link import Link
 from urlshortener.links.selection import (
     ACTIVE,
@@ -26,13 +27,10 @@ from urlshortener.links.selection import (
     LinkPage,
     PageCursor,
 )
-from urlshortener.links.sql_orders import IndexRange, index_ranges, sorting_statement
-from urlshortener.links.sql_selection import Conditions, FilterConditions, Term, count_statement
-from urlshortener.links.text_sample import TextSample
+from urlshortener.links.sql_orders import IndexRange, ListQuery, index_ranges, sorting_statement
+from urlshortener.links.sql_selection import Conditions, FilterConditions, count_statement
 
-_SAMPLE_SIZE = 200
-_RARE = 0.02  # below this share of links, the clicks of each match are looked up separately
-_COMMON = 0.1  # if this share of links has a term, a scan soon finds a limited number of them
+_COLUMNS = columns_of(Link, links)
 _NEWEST = 2_000  # how many of the newest matches an index returns before all matches are searched
 _NEWEST_IF_COMMON = 200  # tried first if the sample has a match, because all returned links get sorted
 # How many links may be checked for each link on a page. In the order of clicks, each check reads another disk page.
@@ -43,34 +41,6 @@ _FULL_SORT_COST = 100_000  # sorting a million links takes about as long as chec
 _MANY = 20_000  # if this many links have a state, checking every link is faster than using the index of the state
 
 
-@dataclass(frozen=True, slots=True)
-class _Sample:
-    """What a random sample of links says about a filter. Shares are from 0 to 1."""
-
-    filter: FilterConditions  # looks up only the rarest part of its text
-    matches: float  # the share of links that match the whole filter
-    candidates: Mapping[Term, float]  # the share of links that the index of a term returns
-
-    def terms_above(self, share: float) -> frozenset[Term]:
-        return frozenset(term for term, candidates in self.candidates.items() if candidates >= share)
-
-
-@dataclass(frozen=True, slots=True)
-class _Query:
-    filter: FilterConditions
-    sort: str
-    after: PageCursor | None
-    limit: int
-
-    @property
-    def is_for_deleted(self) -> bool:
-        return self.filter.selection.state == DELETED
-
-    @property
-    def can_search_newest(self) -> bool:
-        return self.sort == CREATED and self.filter.can_search_newest
-
-
 class SqlLinkLists:
     """Implements the methods of LinkRepository that take a filter."""
 
@@ -79,45 +49,44 @@ class SqlLinkLists:
         self._now = now
 
     async def page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
-        query = _Query(self._conditions(selection), sort, after, limit + 1)  # one more, to detect another page
-        has_filter = replace(selection, space=None) != ALL
-        if query.filter.terms or (has_filter and sort != CREATED):
-            rows = await self._search(query)
-        else:
-            rows = await self._read_in_order(query, query.filter.all(), is_fast=sort == CREATED and not has_filter)
+        until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
+        conditions = replace(self._conditions(selection), until=until)
+        query = ListQuery(_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
+        rows = await self._list(query)
         found = [Link(*row[:-1]) for row in rows[:limit]]
         if len(rows) <= limit:
             return LinkPage(found, None)
         unique = found[-1].id if sort in (CREATED, CHANGED) else found[-1].code
         return LinkPage(found, PageCursor(rows[limit - 1][-1], unique))
 
-    async def _search(self, query: _Query) -> Rows:
+    async def _list(self, query: ListQuery) -> Rows:
+        has_filter = replace(query.filter.selection, space=None) != ALL
+        if query.filter.terms or (has_filter and query.sort != CREATED):
+            return await self._search(query)
+        return await self._read_in_order(query, is_fast=query.sort == CREATED and not has_filter)
+
+    async def _search(self, query: ListQuery) -> Rows:
         """Read a page for which no index has both the filter and the order.
 
         If many links match, the first links of the list fill the page. Otherwise, all matches are found and sorted.
         """
         sample = await self._sample(query.filter)
         query = replace(query, filter=sample.filter)
-        if query.can_search_newest and (rows := await self._search_newest(query, sample)):
-            return rows
         if _is_worth_scanning(query, sample) and (rows := await self._scan_first_links(query, sample)) is not None:
             return rows
-        return await self._sort_all_matches(query, sample)
-
-    async def _search_newest(self, query: _Query, sample: _Sample) -> Rows | None:
-        """Search the newest links with the indexes. Return None if this does not fill the page."""
-        is_short = query.limit < _NEWEST_IF_COMMON
-        for count in (_NEWEST_IF_COMMON, _NEWEST) if sample.matches and is_short else (_NEWEST,):
-            rows = await self._read_in_order(query, query.filter.among_newest(count, query.after))
+        for conditions in _searches_of_newest_links(query, sample):
+            rows = await self._sort(query, conditions, sample)
             if len(rows) == query.limit:
                 return rows
-        return None
+        return await self._sort(query, await self._for_all_matches(sample), sample)
 
-    async def _scan_first_links(self, query: _Query, sample: _Sample) -> Rows | None:
+    async def _scan_first_links(self, query: ListQuery, sample: FilterSample) -> Rows | None:
         """Check links in the order of the list. Return None if too few of them match to fill the page."""
         rows: Rows = []
-        for part in index_ranges(query.sort, query.after, deleted=query.is_for_deleted):
-            found = await self._scan_range(replace(query, limit=query.limit - len(rows)), part, sample)
+        # The indexes of states, creators and spaces are in the order of creation, so they can narrow such a scan.
+        narrowed = query.filter.without_terms() if query.sort == CREATED else []
+        for part in index_ranges(query):
+            found = await self._scan_range(replace(query, limit=query.limit - len(rows)), part.where(narrowed), sample)
             if found is None:
                 return None
             rows = [*rows, *found]
@@ -125,7 +94,7 @@ class SqlLinkLists:
                 break
         return rows
 
-    async def _scan_range(self, query: _Query, part: IndexRange, sample: _Sample) -> Rows | None:
+    async def _scan_range(self, query: ListQuery, part: IndexRange, sample: FilterSample) -> Rows | None:
         """Return the first matches in a range, or None if finding them would take longer than sorting all matches."""
         conditions = [query.filter.without_indexes()]
         max_checked = min(max(_CHECKED_PER_LISTED[query.sort] * query.limit, _FIRST_CHECKED), _MAX_CHECKED)
@@ -140,25 +109,25 @@ class SqlLinkLists:
             if len(rows) == query.limit or not last:
                 return rows
             part = part.starting_after(*last[0])
+        if query.sort == CREATED:  # a lookup of the newest matches is faster than a longer scan
+            return None
         # The rest of the range may be short, for example because few links have clicks.
         is_long = await self._read(part.select_last_key(1 + int(sample.matches * _FULL_SORT_COST)))
         return None if is_long else [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)))]
 
-    async def _sort_all_matches(self, query: _Query, sample: _Sample) -> Rows:
-        conditions, is_rare = await self._for_all_matches(sample), sample.matches < _RARE
-        statement = sorting_statement(self._database, conditions, query.sort, query.after, query.limit, is_rare=is_rare)
-        return await self._read(statement)
+    async def _sort(self, query: ListQuery, conditions: Conditions, sample: FilterSample) -> Rows:
+        return await self._read(sorting_statement(query, conditions, is_rare=sample.matches < RARE))
 
-    async def _read_in_order(self, query: _Query, conditions: Conditions, *, is_fast: bool = False) -> Rows:
+    async def _read_in_order(self, query: ListQuery, *, is_fast: bool) -> Rows:
+        conditions = query.filter.all()
         rows: Rows = []
-        for part in index_ranges(query.sort, query.after, deleted=query.is_for_deleted):
+        for part in index_ranges(query):
             if missing := query.limit - len(rows):
                 rows = [*rows, *await self._read(part.select_links(conditions, missing), is_fast=is_fast)]
         return rows
 
     async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
-        sample = await self._sample(self._conditions(selection))
-        return await self._read_codes(sample.filter.all(sample.terms_above(_COMMON)), limit)
+        return [code for code, _ in await self._list(ListQuery([links.c.code], self._conditions(selection), limit))]
 
     async def find_tagged(self, tag: str, limit: int, space: str) -> Sequence[str]:
         conditions = self._conditions(LinkFilter(tag=tag, space=space))
@@ -168,18 +137,16 @@ class SqlLinkLists:
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
-        sample = await self._sample(conditions) if conditions.terms else _Sample(conditions, 1.0, {})
         if limit is None:
+            sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions, 1.0, 1.0, {})
             return await self._count(await self._for_all_matches(sample))
-        conditions, common = sample.filter, sample.terms_above(_COMMON)
-        tries_newest = conditions.terms - common and conditions.can_search_newest
-        if tries_newest and await self._count(conditions.among_newest(_NEWEST), limit) == limit:
-            return limit
-        return await self._count(conditions.all(common), limit)
+        if conditions.terms:
+            return len(await self.find_codes(selection, limit))
+        return await self._count(conditions.all(), limit)
 
-    async def _for_all_matches(self, sample: _Sample) -> Conditions:
+    async def _for_all_matches(self, sample: FilterSample) -> Conditions:
         """Return the conditions that find all matches fastest."""
-        conditions, scanned = sample.filter, sample.terms_above(self._database.min_share_for_scan)
+        conditions, scanned = sample.filter, sample.terms_to_check
         if scanned == conditions.terms and await self._needs_scan(conditions.selection):
             return conditions.for_scan()
         return conditions.all(scanned)
@@ -194,20 +161,8 @@ class SqlLinkLists:
             return False
         return await self.count(replace(selection, text="", tag=None, domain=None), _MANY) == _MANY
 
-    async def _sample(self, conditions: FilterConditions) -> _Sample:
-        rows = await self._read(conditions.sample_statement(_SAMPLE_SIZE))
-        texts = TextSample((text for _, _, text in rows), _SAMPLE_SIZE, self._database.as_indexed)
-        indexed_text = texts.rarest_part(conditions.selection.text)
-        candidates: Mapping[Term, float] = {
-            "text": texts.share_found(indexed_text),
-            "tag": sum(has_tag for _, has_tag, _ in rows) / _SAMPLE_SIZE,
-            "domain": texts.share_found(conditions.selection.domain or ""),
-        }
-        return _Sample(
-            replace(conditions, indexed_text=indexed_text),
-            sum(matches for matches, _, _ in rows) / _SAMPLE_SIZE,
-            {term: candidates[term] for term in conditions.terms_for_scan},
-        )
+    async def _sample(self, conditions: FilterConditions) -> FilterSample:
+        return FilterSample.from_rows(conditions, await self._read(conditions.sample_statement(SAMPLE_SIZE)))
 
     def _conditions(self, selection: LinkFilter) -> FilterConditions:
         return FilterConditions(self._database, selection, self._now())
@@ -224,9 +179,26 @@ class SqlLinkLists:
         return await read(partial(fetch_all, statement=statement))
 
 
-def _is_worth_scanning(query: _Query, sample: _Sample) -> bool:
+def _is_worth_scanning(query: ListQuery, sample: FilterSample) -> bool:
     """Whether checking links in the order of the list may fill the page."""
+    if query.sort == CREATED:
+        # A lookup of the newest matches is faster than a long scan, unless the rest of the filter excludes them.
+        return sample.matches_in_rest * (_MAX_CHECKED if sample.has_narrow_rest else _FIRST_CHECKED) >= query.limit
     if query.is_for_deleted and query.sort == CHANGED:  # no index has this order
         return False
-    # The newest links may differ from the sample, so they are checked unless an index has already searched them.
-    return sample.matches > 0 or (query.sort == CREATED and not query.can_search_newest)
+    return sample.matches > 0
+
+
+def _searches_of_newest_links(query: ListQuery, sample: FilterSample) -> Iterable[Conditions]:
+    """Return the searches to try before all links are searched. Each finds all matches since some time."""
+    conditions, limit = query.filter, query.limit
+    if query.sort != CREATED:
+        return []
+    if len(conditions.terms) > 1 and not sample.matches:
+        return []  # if the terms hardly overlap, the lookup of the newest matches would find all matches
+    if conditions.can_search_periods:
+        return (conditions.created_since(start).all() for start in sample.period_starts)
+    if not conditions.can_search_newest:
+        return []
+    counts = [_NEWEST_IF_COMMON] if sample.matches and limit < _NEWEST_IF_COMMON else []
+    return map(conditions.among_newest, [*counts, max(_NEWEST, 2 * limit)])

@@ -1,6 +1,6 @@
 """Builds the SQL statements that read links in the order of a list.
 
-Each row consists of the columns of a Link and the value by which the list is sorted.
+Each row consists of the requested columns and the value by which the list is sorted.
 """
 
 from collections.abc import Sequence
@@ -10,13 +10,10 @@ from typing import Any
 
 from sqlalchemy import ColumnElement, FromClause, Select, exists, func, literal, select, tuple_
 
-from urlshortener.database.base import Database, columns_of
 from urlshortener.database.schema import UtcTime, link_clicks, links
-from urlshortener.links.link import Link
-from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LAST_CLICK, PageCursor
-from urlshortener.links.sql_selection import IS_NOT_DELETED, Conditions
+from urlshortener.links.selection import CHANGED, CLICKS, CREATED, DELETED, LAST_CLICK, PageCursor
+from urlshortener.links.sql_selection import IS_NOT_DELETED, Conditions, FilterConditions
 
-_COLUMNS = columns_of(Link, links)
 _NEVER = datetime(1970, 1, 1, tzinfo=UTC)
 _HAS_SAME_CODE = links.c.code == link_clicks.c.code
 
@@ -28,6 +25,21 @@ _ORDERS: dict[str, tuple[ColumnElement[Any], ColumnElement[Any]]] = {
     LAST_CLICK: (link_clicks.c.last_click_at, link_clicks.c.code),
 }
 _WITHOUT_CLICKS: dict[str, ColumnElement[Any]] = {CLICKS: literal(0), LAST_CLICK: literal(_NEVER, UtcTime())}
+
+
+@dataclass(frozen=True, slots=True)
+class ListQuery:
+    """A request for at most `limit` links after a cursor."""
+
+    columns: Sequence[ColumnElement[Any]]
+    filter: FilterConditions
+    limit: int
+    sort: str = CREATED
+    after: PageCursor | None = None
+
+    @property
+    def is_for_deleted(self) -> bool:
+        return self.filter.selection.state == DELETED
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,29 +57,33 @@ class IndexRange:
         """Select the key of entry number `count`. The result has no row if the range is shorter."""
         return self._in_order(select(*self.key)).offset(count - 1).limit(1)
 
+    def where(self, conditions: Conditions) -> "IndexRange":
+        return replace(self, bounds=[*self.bounds, *conditions])
+
     def starting_after(self, *key: object) -> "IndexRange":
-        return replace(self, bounds=[*self.bounds, tuple_(*self.key) < key])
+        return self.where([tuple_(*self.key) < key])
 
     def ending_with(self, *key: object) -> "IndexRange":
-        return replace(self, bounds=[*self.bounds, tuple_(*self.key) >= key])
+        return self.where([tuple_(*self.key) >= key])
 
     def _in_order(self, statement: Select[Any]) -> Select[Any]:
         return statement.where(*self.bounds).order_by(*(column.desc() for column in self.key))
 
 
-def index_ranges(sort: str, after: PageCursor | None, *, deleted: bool = False) -> Sequence[IndexRange]:
+def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
     """Return the ranges that contain the links after a cursor, in the order of the list.
 
     A list by clicks has two: the links with clicks, and then all others by code.
     """
+    sort, after, columns = query.sort, query.after, query.columns
     key = value, _ = _ORDERS[sort]
     if sort in (CREATED, CHANGED):
-        every = IndexRange(key, [~IS_NOT_DELETED if deleted else IS_NOT_DELETED], select(*_COLUMNS, value))
+        every = IndexRange(key, [~IS_NOT_DELETED if query.is_for_deleted else IS_NOT_DELETED], select(*columns, value))
         return [every if after is None else every.starting_after(after.value, after.link)]
     none = _WITHOUT_CLICKS[sort]
     has_clicks = value > none  # a link that only bots followed has a row with 0 clicks
-    followed = IndexRange(key, [has_clicks], select(*_COLUMNS, value).join_from(links, link_clicks, _HAS_SAME_CODE))
-    others = IndexRange([links.c.code], [], select(*_COLUMNS, none).where(~exists().where(_HAS_SAME_CODE, has_clicks)))
+    followed = IndexRange(key, [has_clicks], select(*columns, value).join_from(links, link_clicks, _HAS_SAME_CODE))
+    others = IndexRange([links.c.code], [], select(*columns, none).where(~exists().where(_HAS_SAME_CODE, has_clicks)))
     if after is None:
         return [followed, others]
     if after.value in (0, _NEVER):
@@ -75,10 +91,9 @@ def index_ranges(sort: str, after: PageCursor | None, *, deleted: bool = False) 
     return [followed.starting_after(after.value, after.link), others]
 
 
-def sorting_statement(
-    database: Database, conditions: Conditions, sort: str, after: PageCursor | None, limit: int, *, is_rare: bool
-) -> Select[Any]:
+def sorting_statement(query: ListQuery, conditions: Conditions, *, is_rare: bool) -> Select[Any]:
     """Return a statement that finds all matches first, and then sorts them. `is_rare` says that few links match."""
+    sort, after, database = query.sort, query.after, query.filter.database
     rows: FromClause = links
     value, unique = _ORDERS[sort]
     if sort in _WITHOUT_CLICKS:
@@ -92,6 +107,6 @@ def sorting_statement(
         conditions = [*conditions, tuple_(value, unique) < (after.value, after.link)]
     # Sorting only the keys is about twice as fast as sorting whole rows.
     keys = select(sorted_by := value.label("value"), unique.label("link")).select_from(rows).where(*conditions)
-    first = keys.order_by(sorted_by.desc(), unique.desc()).limit(limit).subquery()
-    page = select(*_COLUMNS, first.c.value).join_from(first, links, unique == first.c.link)
+    first = keys.order_by(sorted_by.desc(), unique.desc()).limit(query.limit).subquery()
+    page = select(*query.columns, first.c.value).join_from(first, links, unique == first.c.link)
     return page.order_by(first.c.value.desc(), first.c.link.desc())

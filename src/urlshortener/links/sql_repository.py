@@ -328,11 +328,9 @@ class SqlLinkRepository:
             if not changed:
                 return locked
             # These links have changed since the page was read, so they may no longer match.
-            conditions = FilterConditions(self._database, selection, self._now()).all()
-            is_changed = self._database.any_of(links.c.code, changed)
-            matching = {
-                row[0] for row in await fetch_all(connection, select(links.c.code).where(is_changed, *conditions))
-            }
+            matches = FilterConditions(self._database, selection, self._now()).without_indexes()
+            statement = select(links.c.code).where(self._database.any_of(links.c.code, changed), matches)
+            matching = {code for (code,) in await fetch_all(connection, statement)}
             return [link for link in locked if link.code in matching or link.code not in changed]
 
         return LinkPage(await self._change_locked(lock, change, now, by) if versions else [], page.next)

@@ -1,10 +1,11 @@
 """Converts a filter for links to SQL conditions."""
 
 import re
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Literal
+from uuid import UUID
 
 import msgspec
 from sqlalchemy import ColumnElement, Select, Text, and_, false, func, literal, or_, select, type_coerce
@@ -14,13 +15,13 @@ from urlshortener.database.schema import (
     HAS_CODE,
     IS_IN_OTHER_SPACE,
     SEARCHED_TEXT,
-    has_only_ascii_case,
     links,
     without_index,
 )
+from urlshortener.database.search import SearchScope
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
-from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter, PageCursor
+from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter
 from urlshortener.principal import FIRST_SPACE
 
 Conditions = Sequence[ColumnElement[bool]]
@@ -30,6 +31,8 @@ Term = Literal["text", "tag", "domain"]
 
 IS_NOT_DELETED = links.c.deleted_at.is_(None)
 IS_RESTORABLE = and_(links.c.deleted_at.is_not(None), links.c.target != PURGED_TARGET)
+# Every id passes this comparison. Without it, SQLite would not use the index `links_expired_url`.
+_HAS_EXPIRED_URL = and_(links.c.expired_url.is_not(None), links.c.id >= UUID(int=0))
 _TERMS: Sequence[Term] = ("text", "tag", "domain")
 _SAMPLED = links.alias("sampled")
 
@@ -41,7 +44,8 @@ class FilterConditions:
     database: Database
     selection: LinkFilter
     now: datetime
-    indexed_text: str | None = None  # if set, only this part of the text is looked up in the index
+    until: datetime | None = None  # if set, lookups may skip links that were created later
+    parts: Mapping[Term, Sequence[str]] = field(default_factory=dict)  # only these parts of `texts` are looked up
 
     @property
     def terms(self) -> frozenset[Term]:
@@ -50,29 +54,41 @@ class FilterConditions:
         return frozenset(term for term, value in zip(_TERMS, values, strict=True) if value is not None)
 
     @property
-    def terms_for_scan(self) -> frozenset[Term]:
-        """The terms that are cheap enough to check in every link."""
-        return self.terms if has_only_ascii_case(self.selection.text) else self.terms - {"text"}
-
-    def all(self, scanned: Collection[Term] = ()) -> Conditions:
-        """Return conditions for all matches. The terms in `scanned` are checked in each link, without their index."""
-        terms = (self._check(term) if term in scanned else self._look_up(term) for term in sorted(self.terms))
-        return [*self._fields(), *self._state(), *terms]
+    def texts(self) -> Mapping[Term, str]:
+        """For each term, a text that all its matches contain."""
+        selection = self.selection
+        texts = {"text": selection.text, "tag": _as_json(selection.tag or ""), "domain": selection.domain or ""}
+        return {term: texts[term] for term in self.terms}
 
     @property
     def can_search_newest(self) -> bool:
         """Whether `among_newest` is faster than finding all matches."""
-        return bool(self._ordered_terms) and self.selection.state != DELETED
+        return bool(self.terms) and not self.can_search_periods and self.selection.state != DELETED
 
     @property
-    def _ordered_terms(self) -> frozenset[Term]:
-        return self.terms if self.database.finds_newest_texts else self.terms & {"tag"}
+    def can_search_periods(self) -> bool:
+        """Whether the search index only returns matches between `created_after` and `created_before`."""
+        return self._uses_search_index and not self.database.search.finds_newest_texts
 
-    def among_newest(self, count: int, after: PageCursor | None = None) -> Conditions:
-        """Return conditions for the newest matches after a cursor. Each index returns about `count` links."""
-        before = after.value if after is not None and isinstance(after.value, datetime) else None
-        found = (self._look_up(term, count, before) for term in sorted(self._ordered_terms))
-        return [*self._fields(), *self._state(), *found, *map(self._check, sorted(self.terms - self._ordered_terms))]
+    @property
+    def _uses_search_index(self) -> bool:
+        return bool(self.terms - {"tag"})
+
+    def created_since(self, time: datetime) -> "FilterConditions":
+        """Return the conditions for the matches that were created at this time or later."""
+        since = max(time, self.selection.created_after or time)
+        return replace(self, selection=replace(self.selection, created_after=since))
+
+    def all(self, scanned: Collection[Term] = ()) -> Conditions:
+        """Return conditions for all matches. The terms in `scanned` are checked in each link, without their index."""
+        return [*self._look_up(self.terms.difference(scanned)), *map(self._check, sorted(scanned))]
+
+    def among_newest(self, count: int) -> Conditions:
+        """Return conditions for the newest matches. The index returns about `count` links."""
+        return self._look_up(self.terms, count)
+
+    def without_terms(self) -> Conditions:
+        return [*self._fields(), *self._dates(), *self._state()]
 
     def without_indexes(self) -> ColumnElement[bool]:
         """Return one condition for all matches, for which the database uses no index."""
@@ -83,32 +99,52 @@ class FilterConditions:
 
         If many links have a state, this is faster than the index of the state, which needs a lookup for each link.
         """
-        return [*self._fields(), *map(without_index, self._state()), *map(self._check, sorted(self.terms)), HAS_CODE]
+        checks = *map(without_index, self._state()), *map(self._check, sorted(self.terms))
+        return [*self._fields(), *self._dates(), *checks, HAS_CODE]
 
-    def sample_statement(self, size: int) -> Select[bool, bool, str]:
-        """Select for each link of a random sample whether it matches, whether it has the tag, and its searched text."""
+    def sample_statement(self, size: int) -> Select[Any]:
+        """Select a random sample of links, and whether each of them matches the filter or parts of it."""
         sample = select(_SAMPLED.c.id).order_by(_SAMPLED.c.id).limit(size)  # ids are random
-        has_tag = self._check("tag") if "tag" in self.terms else false()
-        text = SEARCHED_TEXT if self.terms - {"tag"} else literal("")
-        return select(self.without_indexes(), has_tag, text).where(links.c.id.in_(sample))
+        return select(
+            self.without_indexes().label("matches"),
+            without_index(and_(*self.without_terms())).label("matches_without_terms"),
+            (self._check("tag") if "tag" in self.terms else false()).label("has_tag"),
+            (SEARCHED_TEXT if self._uses_search_index else literal("")).label("text"),
+            links.c.created_at,
+        ).where(links.c.id.in_(sample))
 
-    def _look_up(self, term: Term, newest: int | None = None, before: datetime | None = None) -> ColumnElement[bool]:
-        """Return the condition for a term that uses its index. See `Database.link_contains` for the arguments."""
-        value: str = getattr(self.selection, term)
-        if term == "tag":
-            return self.database.link_has_tag(value, newest, before)
-        if term == "text":
-            indexed = self.indexed_text or value
-            spellings = _spellings(indexed)
-            limit = newest if len(spellings) == 1 else None  # with two spellings, a limit could skip matches
-            is_found = or_(*(self.database.link_contains(text, limit, before) for text in spellings))
-            return is_found if indexed == value else and_(is_found, self._check(term))
-        is_found = self.database.link_contains(value, newest, before)
+    def _look_up(self, terms: Collection[Term], newest: int | None = None) -> Conditions:
+        """Return the conditions of the filter, but only for these terms. They are looked up in an index."""
+        if not terms:
+            return self.without_terms()
+        # The index of a state or of dates would only slow the query down.
+        rest = *self._fields(), *map(without_index, [*self._dates(), *self._state()])
+        until = min(filter(None, (self.until, self.selection.created_before)), default=None)
+        scope = SearchScope(self.selection.created_after, until, newest)
+        if not self._uses_search_index:
+            return [*rest, self.database.search.look_up_tag(self.selection.tag or "", scope)]
+        is_found = self._look_up_texts(terms, scope)
+        checks = [*rest, *map(self._check, sorted(terms))]
+        if "domain" not in terms:
+            return [is_found, *checks]
+        conditions = [or_(is_found, _HAS_EXPIRED_URL), *checks]
         if newest is None:
-            return _leads_to(value, is_found)
+            return conditions
         # Without a lower bound, older matches of `expired_url` would fill the page, and hide matches of the target.
         oldest = select(func.min(links.c.created_at)).where(is_found).correlate(None)
-        return and_(_leads_to(value, is_found), links.c.created_at > oldest.scalar_subquery())
+        return [*conditions, without_index(links.c.created_at > oldest.scalar_subquery())]
+
+    def _look_up_texts(self, terms: Collection[Term], scope: SearchScope) -> ColumnElement[bool]:
+        """Look up all terms in the search index. Combining it with the index of tags would be slower."""
+        others = [part for term in sorted(terms) if term != "text" for part in self._parts(term)]
+        text = self._parts("text") if "text" in terms else []
+        spellings = sorted({tuple(text), tuple(map(_as_in_tag, text))})
+        if len(spellings) > 1:  # a limit for each spelling could skip matches
+            scope = replace(scope, newest=None)
+        return or_(*(self.database.search.look_up_texts([*others, *parts], scope) for parts in spellings))
+
+    def _parts(self, term: Term) -> Sequence[str]:
+        return self.parts.get(term) or [self.texts[term]]
 
     def _check(self, term: Term) -> ColumnElement[bool]:
         """Return the condition for a term that checks each link."""
@@ -116,25 +152,29 @@ class FilterConditions:
         if term == "tag":
             return _has_tag(value)
         if term == "text":
-            return or_(*map(self.database.row_contains, _spellings(value)))
-        return without_index(_leads_to(value, links.c.target.contains(value, autoescape=True)))
+            return or_(*map(self.database.search.contains, sorted({value, _as_in_tag(value)})))
+        return without_index(_leads_to(value))
 
     def _state(self) -> Conditions:
         state = self.selection.state
         return [] if state is None or state == DELETED else [_has_state(state, self.now)]
 
+    def _dates(self) -> Conditions:
+        conditions = []
+        if self.selection.created_after is not None:
+            conditions.append(links.c.created_at >= self.selection.created_after)
+        if self.selection.created_before is not None:
+            conditions.append(links.c.created_at < self.selection.created_before)
+        return conditions
+
     def _fields(self) -> Conditions:
-        """Return the conditions for everything except the terms and the state."""
+        """Return the conditions for everything except the terms, the dates and the state."""
         selection = self.selection
         conditions = [IS_RESTORABLE if selection.state == DELETED else IS_NOT_DELETED, *self._space()]
         if selection.created_by is not None:
             conditions.append(links.c.created_by == selection.created_by)
         if selection.target is not None:
             conditions.append(links.c.target == selection.target)
-        if selection.created_after is not None:
-            conditions.append(links.c.created_at >= selection.created_after)
-        if selection.created_before is not None:
-            conditions.append(links.c.created_at < selection.created_before)
         if selection.codes is not None:
             conditions.append(self.database.any_of(links.c.code, list(filter(is_link_key, selection.codes))))
         return conditions
@@ -153,13 +193,13 @@ def count_statement(conditions: Conditions, limit: int | None) -> Select[Any]:
     return select(func.count()).select_from(matches.subquery())
 
 
-def _spellings(text: str) -> Sequence[str]:
-    """Return the ways in which a text can be stored. Tags are stored as JSON, which escapes some characters."""
-    return sorted({text, _as_json(text)[1:-1]})
+def _as_in_tag(text: str) -> str:
+    """Return a text as it is stored in a tag. Tags are stored as JSON, which escapes some characters."""
+    return _as_json(text)[1:-1]
 
 
 def _has_tag(tag: str) -> ColumnElement[bool]:
-    """Like `Database.link_has_tag`, but check each row. Searching the JSON text is faster than parsing it."""
+    """Like `LinkSearch.look_up_tag`, but check each row. Searching the JSON text is faster than parsing it."""
     tags = type_coerce(links.c.tags, Text)
     # Match the preceding `[` or `,` too, so that an escaped quotation mark inside another tag does not match.
     return without_index(or_(*(tags.contains(before + _as_json(tag), autoescape=True) for before in "[,")))
@@ -169,15 +209,13 @@ def _as_json(text: str) -> str:
     return msgspec.json.encode(text).decode()
 
 
-def _leads_to(domain: str, is_found: ColumnElement[bool]) -> ColumnElement[bool]:
-    """Return the condition that a link leads to a domain, now or after it expires.
-
-    `is_found` is a faster condition that is true if the target contains the domain anywhere.
-    """
+def _leads_to(domain: str) -> ColumnElement[bool]:
+    """Return the condition that a link leads to a domain, now or after it expires."""
     pattern = rf"^[^:]+://([^/]+\.)?{re.escape(domain)}\.?[:/]"
     usual = (links.c.target.startswith(f"https://{www}{domain}/", autoescape=True) for www in ("", "www."))
+    is_possible = links.c.target.contains(domain, autoescape=True)
     return or_(
-        and_(is_found, or_(*usual, links.c.target.regexp_match(pattern))),  # the regular expression is slow
+        and_(is_possible, or_(*usual, links.c.target.regexp_match(pattern))),  # the regular expression is slow
         and_(links.c.expired_url.is_not(None), links.c.expired_url.regexp_match(pattern)),
     )
 

@@ -1,45 +1,61 @@
 """Estimates from a sample of links how well the search index narrows down a text.
 
 The index lists the links for each trigram, a group of three characters. A search must go through the lists of all its
-trigrams, and some contain nearly every link, for example those of `https`. So it is faster to look up only a part of
-the text without such trigrams, and to check the whole text in the links that are found.
+trigrams, and some contain nearly every link, for example those of `https`. So it is faster to look up only the parts of
+the text that narrow down the search, and to check the whole text in the links that are found.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 
 _TRIGRAM = 3
-_MAX_USEFUL_SHARE = 0.2  # a trigram in a larger share of links makes a search slower instead of faster
+_MAX_USEFUL_SHARE = 0.2  # a trigram in a larger share of links makes a search for a rare text slower instead of faster
+_MIN_RELIABLE_SHARE = 0.05  # below this share, the sample has too few links to show which trigrams are redundant
 
 
 class TextSample:
-    """The searched texts of random links. `as_indexed` is `Database.as_indexed`.
+    """The searched texts of random links.
 
     `size` is the number of links that were requested. In a database with far fewer links, nothing counts as common.
     """
 
-    def __init__(self, texts: Iterable[str], size: int, as_indexed: Callable[[str], str]) -> None:
-        self._texts = [as_indexed(text) for text in texts]
+    def __init__(self, texts: Iterable[str], size: int) -> None:
+        self._texts = [text.lower() for text in texts]
         self._size = size
-        self._as_indexed = as_indexed
+        self._found: dict[str, set[int]] = {}
 
-    def share_found(self, text: str) -> float:
-        """Return the share of links that have all trigrams of a text, from 0 to 1."""
-        found, indexed = self._texts, self._as_indexed(text)
-        for start in range(len(indexed) - _TRIGRAM + 1):
-            trigram = indexed[start : start + _TRIGRAM]
-            if not trigram.endswith("  "):  # pg_trgm puts two spaces before a word, but only one after it
-                found = [each for each in found if trigram in each]
-        return len(found) / self._size
+    def share_found(self, *texts: str) -> float:
+        """Return the share of links that have all trigrams of these texts, from 0 to 1."""
+        found = (self._find(trigram.lower()) for text in texts for trigram in _trigrams(text))
+        return len(set.intersection(*found)) / self._size
 
-    def rarest_part(self, text: str) -> str:
-        """Return the part of a text that the index finds fastest. If no part is rare, return the whole text."""
-        return min(self._rare_parts(text), key=lambda part: (self.share_found(part), -len(part)), default=text)
+    def parts_to_look_up(self, text: str) -> Sequence[str]:
+        """Return the parts of a text with which the index finds its links fastest."""
+        rarest = min(self._rare_parts(text), key=lambda part: (self.share_found(part), -len(part)), default=None)
+        if rarest is not None and self.share_found(rarest) < _MIN_RELIABLE_SHARE:
+            return [rarest]
+        return self._fewest_trigrams(text)
+
+    def _find(self, trigram: str) -> set[int]:
+        if trigram not in self._found:
+            self._found[trigram] = {number for number, text in enumerate(self._texts) if trigram in text}
+        return self._found[trigram]
 
     def _rare_parts(self, text: str) -> Iterator[str]:
-        starts = range(len(text) - _TRIGRAM + 1)
-        shares = [self.share_found(text[start : start + _TRIGRAM]) for start in starts]
-        for is_rare, group in groupby(starts, lambda start: shares[start] <= _MAX_USEFUL_SHARE):
+        shares = [self.share_found(trigram) for trigram in _trigrams(text)]
+        for is_rare, group in groupby(range(len(shares)), lambda start: shares[start] <= _MAX_USEFUL_SHARE):
             if is_rare:
                 rare = list(group)
                 yield text[rare[0] : rare[-1] + _TRIGRAM]
+
+    def _fewest_trigrams(self, text: str) -> Sequence[str]:
+        """Return a few trigrams of a text that find the same links as all of them."""
+        chosen: list[str] = []
+        share = self.share_found(text)
+        while not chosen or self.share_found(*chosen) > share:
+            chosen.append(min(_trigrams(text), key=lambda trigram: self.share_found(*chosen, trigram)))
+        return chosen
+
+
+def _trigrams(text: str) -> Sequence[str]:
+    return [text[start : start + _TRIGRAM] for start in range(len(text) - _TRIGRAM + 1)] or [text]

@@ -1,0 +1,107 @@
+"""Finds links by a text or a tag in PostgreSQL.
+
+The search index (migration 0024) has two kinds of keys for each link: the trigrams of its searched text, and the eight
+periods in which it was created. A period of level n lasts 16**n seconds, so a few periods cover any range of time. The
+index cannot return links in an order, but it can return only the matches in these periods.
+"""
+
+import math
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+
+from sqlalchemy import (
+    BigInteger,
+    ColumnElement,
+    Text,
+    and_,
+    any_,
+    case,
+    cast,
+    collate,
+    column,
+    func,
+    literal,
+    or_,
+    select,
+    table,
+    type_coerce,
+)
+from sqlalchemy.dialects.postgresql import ARRAY, JSONB
+
+from urlshortener.database.schema import (
+    HAS_TAGS,
+    SEARCHED_LENGTH,
+    SEARCHED_TEXT,
+    START_OF_TARGET,
+    UtcTime,
+    links,
+    searched_text,
+    without_index,
+)
+from urlshortener.database.search import SearchScope, has_only_ascii_case
+
+_TAGS = table("links_search_tags", column("tag"), column("created_at", UtcTime()), column("link"))  # migration 0023
+_KEYS = ARRAY(BigInteger)
+_LEVELS = 8
+_LAST_SECOND = 0xFFFF_FFFF  # in the year 2106
+
+
+class PostgresqlSearch:
+    """Implements LinkSearch (search.py)."""
+
+    finds_newest_texts = False
+
+    def contains(self, text: str) -> ColumnElement[bool]:
+        if not has_only_ascii_case(text):
+            is_in_title = links.c.title.contains(text, autoescape=True)  # faster than converting the case
+            return without_index(or_(is_in_title, _contains_in_any_case(text)))
+        # This may be evaluated for every link, so it avoids two slow operations: `substr`, and the rules of a locale.
+        is_short = func.octet_length(links.c.target) <= SEARCHED_LENGTH
+        searched = searched_text(case((is_short, links.c.target), else_=START_OF_TARGET))
+        is_in_target = and_(is_short, links.c.target.contains(text, autoescape=True))  # faster than converting the case
+        contains = or_(is_in_target, func.strpos(func.lower(collate(searched, "C")), text.lower()) > 0)
+        if "i" in text.lower():  # it is also the lower case of the Turkish İ
+            has_turkish_i = or_(links.c.title.contains("İ"), type_coerce(links.c.tags, Text).contains("İ"))
+            contains = or_(contains, and_(has_turkish_i, _contains_in_any_case(text)))
+        return without_index(contains)
+
+    def look_up_texts(self, texts: Sequence[str], scope: SearchScope) -> ColumnElement[bool]:
+        conditions = [_trigrams(SEARCHED_TEXT).contains(_trigrams(literal(text, Text))) for text in texts]
+        if scope.since is not None or scope.until is not None:
+            periods = list(periods_between(scope.since, scope.until))
+            conditions.append(func.links_search_periods(links.c.created_at, type_=_KEYS).overlap(periods))
+        return and_(*conditions)
+
+    def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool]:
+        if scope.newest is None:
+            return and_(HAS_TAGS, cast(links.c.tags, JSONB).contains(func.jsonb_build_array(literal(tag, Text))))
+        tagged = select(_TAGS.c.link).where(_TAGS.c.tag == tag)
+        if scope.until is not None:
+            tagged = tagged.where(_TAGS.c.created_at <= scope.until)
+        tagged = tagged.order_by(_TAGS.c.created_at.desc(), _TAGS.c.link.desc()).limit(scope.newest)
+        # With IN, PostgreSQL could repeat the subquery for each link if it has no statistics yet.
+        return links.c.id == any_(func.array(tagged.scalar_subquery()))
+
+
+def periods_between(since: datetime | None, until: datetime | None) -> Iterator[int]:
+    """Return the keys of the periods that exactly cover the seconds from `since` to `until`, including both."""
+    second = 0 if since is None else _second_of(since)
+    last = _LAST_SECOND if until is None else _second_of(until)
+    while second <= last:
+        level = max(n for n in range(_LEVELS) if second % 16**n == 0 and second + 16**n - 1 <= last)
+        yield second // 16**level * _LEVELS + level
+        second += 16**level
+
+
+def _second_of(time: datetime) -> int:
+    return min(max(math.floor(time.timestamp()), 0), _LAST_SECOND)
+
+
+def _trigrams(text: ColumnElement[str]) -> ColumnElement[Sequence[int]]:
+    return func.links_search_trigrams(text, type_=_KEYS)
+
+
+def _contains_in_any_case(text: str) -> ColumnElement[bool]:
+    """The database converts `text` to lower case too, because Python converts some letters differently."""
+    searched, wanted = (func.lower(collate(each, "default")) for each in (SEARCHED_TEXT, literal(text, Text)))
+    return func.strpos(searched, wanted) > 0

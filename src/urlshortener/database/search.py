@@ -1,0 +1,51 @@
+"""The interface for finding links by a text or a tag (docs/decisions/0019-finding-links.md)."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Protocol
+
+from sqlalchemy import ColumnElement
+
+
+@dataclass(frozen=True, slots=True)
+class SearchScope:
+    """The links that a lookup must find. It may find others too."""
+
+    since: datetime | None = None  # links created earlier may be skipped
+    until: datetime | None = None  # links created later may be skipped
+    newest: int | None = None  # if set, the lookup may stop after about this many matches, beginning with the newest
+
+
+class LinkSearch(Protocol):
+    """Builds the SQL conditions for searches in one kind of database.
+
+    The searched text of a link consists of its code, its title, its tags (as JSON) and the first 256 characters of its
+    target. Case is ignored. A lookup takes time in proportion to the number of links that it finds.
+    """
+
+    finds_newest_texts: bool
+    """Whether `look_up_texts` uses the limit `newest`. If not, it uses `since` and `until`."""
+
+    def contains(self, text: str) -> ColumnElement[bool]:
+        """Return the condition that a link contains a text. It checks each link, and uses no index.
+
+        This is several times faster if `has_only_ascii_case(text)`.
+        """
+        ...
+
+    def look_up_texts(self, texts: Sequence[str], scope: SearchScope) -> ColumnElement[bool]:
+        """Return a condition that finds all links that contain all these texts, with an index. It may find others too.
+
+        Each text must have at least 3 characters.
+        """
+        ...
+
+    def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool]:
+        """Return the condition that a link has a tag. It uses an index, and the limit `newest`."""
+        ...
+
+
+def has_only_ascii_case(text: str) -> bool:
+    """Whether only ASCII letters in a text have an upper and a lower case. This is also true for Japanese."""
+    return all(character.isascii() or character.lower() == character.upper() for character in text)

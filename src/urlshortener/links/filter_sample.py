@@ -1,0 +1,68 @@
+"""Estimates from a random sample of links how many links match a filter, and when they were created."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from urlshortener.database.base import Rows
+from urlshortener.links.sql_selection import FilterConditions, Term
+from urlshortener.links.text_sample import TextSample
+
+SAMPLE_SIZE = 200
+RARE = 0.02  # below this share of links, reading all of them is fast
+_MOST = 0.6  # if this share of links has a term, checking every link is faster than a lookup
+_RECENT = 10  # the time of the tenth newest link in the sample is the start of the first period to search
+
+
+@dataclass(frozen=True, slots=True)
+class FilterSample:
+    """What a sample says about a filter. Shares are from 0 to 1."""
+
+    filter: FilterConditions  # looks up only the useful parts of its texts
+    matches: float  # the share of links that match the whole filter
+    matches_without_terms: float
+    candidates: Mapping[Term, float]  # the share of links that a lookup of each term returns
+    period_starts: Sequence[datetime] = ()  # latest first; the links since one of these times probably fill a page
+
+    @classmethod
+    def from_rows(cls, conditions: FilterConditions, rows: Rows) -> "FilterSample":
+        """`rows` is the result of `conditions.sample_statement(SAMPLE_SIZE)`."""
+        texts = TextSample((row.text for row in rows), SAMPLE_SIZE)
+        parts = {term: texts.parts_to_look_up(text) for term, text in conditions.texts.items()}
+        candidates = {term: texts.share_found(*parts[term]) for term in parts}
+        if "tag" in candidates:
+            candidates["tag"] = sum(row.has_tag for row in rows) / SAMPLE_SIZE
+        return cls(
+            replace(conditions, parts=parts),
+            sum(row.matches for row in rows) / SAMPLE_SIZE,
+            sum(row.matches_without_terms for row in rows) / SAMPLE_SIZE,
+            candidates,
+            _period_starts(rows, conditions.until),
+        )
+
+    @property
+    def has_narrow_rest(self) -> bool:
+        """Whether the filter excludes many links even without its terms."""
+        return self.matches_without_terms < _MOST
+
+    @property
+    def matches_in_rest(self) -> float:
+        """Of the links that match the filter without its terms, the share that has the terms."""
+        if self.matches_without_terms < RARE:  # the sample has too few such links
+            return min(self.candidates.values(), default=1.0)
+        return self.matches / self.matches_without_terms
+
+    @property
+    def terms_to_check(self) -> frozenset[Term]:
+        """The terms that are faster to check than to look up, because the rest of the filter selects fewer links."""
+        min_share = min(max(2 * self.matches_without_terms, RARE), _MOST)
+        return frozenset(term for term, share in self.candidates.items() if share >= min_share)
+
+
+def _period_starts(rows: Rows, until: datetime | None) -> Sequence[datetime]:
+    """Return the start of the recent links, and the times of the newest and the third newest match."""
+    listed = [row for row in rows if row.matches_without_terms and (until is None or row.created_at < until)]
+    listed.sort(key=lambda row: row.created_at, reverse=True)
+    matches = [row for row in listed if row.matches]
+    starts = *listed[_RECENT - 1 : _RECENT], *matches[:1], *matches[2:3]
+    return sorted({row.created_at for row in starts}, reverse=True)
