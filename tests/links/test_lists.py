@@ -115,7 +115,8 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
     catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch, estimate: float, rest: float, checked: int
 ) -> None:
     async def sample(_: object, conditions: FilterConditions) -> FilterSample:
-        narrowed = replace(conditions, parts={term: [text[:3], text[-3:]] for term, text in conditions.texts.items()})
+        parts = {text: [text[:3], text[-3:]] for texts in conditions.spellings.values() for text in texts}
+        narrowed = replace(conditions, parts=parts)
         candidates = dict.fromkeys(conditions.terms, estimate)
         return FilterSample(narrowed, estimate, rest, candidates, [later(13), later(7.5), later(1)])
 
@@ -155,6 +156,6 @@ async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
     async with opened(SqlLinkRepository(database)) as store:
         await store.add_many([draft(f"link-{number}", title=title) for number, title in enumerate(titles)])
         for title in titles:
-            with_index = await find(database.search.look_up_texts([title], SearchScope()))
+            with_index = await find(database.search.look_up_texts([[title]], SearchScope()))
             assert title in with_index
             assert await find(database.search.contains(title)) == with_index, title

@@ -45,6 +45,7 @@ from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import IF_NONE, PURGED_TARGET, Change, ClickTotal, Draft, Link
 from urlshortener.links.selection import LinkFilter, LinkPage
 from urlshortener.links.sql_repository import SqlLinkRepository
+from urlshortener.links.target_url import normalise_url
 
 
 @dataclass
@@ -738,6 +739,30 @@ async def test_a_search_with_a_quotation_mark_skips_no_links(
     await store.add_many([draft(f"title-{n}", title='24" screen', created_at=later(n)) for n in range(5, 10)])
     page = await store.page(5, selection=LinkFilter('24" screen'))
     assert [link.code for link in page.links] == ["title-9", "title-8", "title-7", "title-6", "title-5"]
+
+
+@pytest.mark.parametrize(
+    ("text", "codes"),
+    [
+        ("東京タワー", ["title", "path"]),
+        ("wiki/東京", ["path"]),
+        ("https://münchen.example/größe 7", ["host"]),
+        ("%E6%9D%B1%E4%BA%AC", ["path"]),
+        (f"https://example.com/{'長' * 40}", ["long"]),  # more than 256 characters after escaping
+        ("大阪タワー", []),
+    ],
+)
+async def test_a_target_is_found_by_the_letters_that_were_escaped_in_it(
+    store: SqlLinkRepository, text: str, codes: list[str]
+) -> None:
+    targets = {
+        "path": "https://ja.example/wiki/東京タワー",
+        "host": "https://münchen.example/größe 7",
+        "long": f"https://example.com/{'長' * 40}",
+    }
+    await store.add_many([draft(code, normalise_url(target)) for code, target in targets.items()])
+    await store.add_many([draft("title", title="東京タワー", created_at=later(1))])
+    assert [link.code for link in (await store.page(9, selection=LinkFilter(text))).links] == codes
 
 
 async def test_the_search_index_follows_changes(shop: SqlLinkRepository) -> None:

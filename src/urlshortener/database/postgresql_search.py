@@ -65,12 +65,12 @@ class PostgresqlSearch:
             contains = or_(contains, and_(has_turkish_i, _contains_in_any_case(text)))
         return without_index(contains)
 
-    def look_up_texts(self, texts: Sequence[str], scope: SearchScope) -> ColumnElement[bool]:
-        conditions = [_trigrams(SEARCHED_TEXT).contains(_trigrams(literal(text, Text))) for text in texts]
-        if scope.since is not None or scope.until is not None:
-            periods = list(periods_between(scope.since, scope.until))
-            conditions.append(func.links_search_periods(links.c.created_at, type_=_KEYS).overlap(periods))
-        return and_(*conditions)
+    def look_up_texts(self, alternatives: Sequence[Sequence[str]], scope: SearchScope) -> ColumnElement[bool]:
+        is_found = or_(*(and_(*map(_has_trigrams, texts)) for texts in alternatives))
+        if scope.since is None and scope.until is None:
+            return is_found
+        periods = list(periods_between(scope.since, scope.until))
+        return and_(is_found, func.links_search_periods(links.c.created_at, type_=_KEYS).overlap(periods))
 
     def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool]:
         if scope.newest is None:
@@ -97,8 +97,8 @@ def _second_of(time: datetime) -> int:
     return min(max(math.floor(time.timestamp()), 0), _LAST_SECOND)
 
 
-def _trigrams(text: ColumnElement[str]) -> ColumnElement[Sequence[int]]:
-    return func.links_search_trigrams(text, type_=_KEYS)
+def _has_trigrams(text: str) -> ColumnElement[bool]:
+    return func.links_search_trigrams(SEARCHED_TEXT, type_=_KEYS).contains(func.links_search_trigrams(text))
 
 
 def _contains_in_any_case(text: str) -> ColumnElement[bool]:

@@ -34,10 +34,10 @@ class LinkSearch(Protocol):
         """
         ...
 
-    def look_up_texts(self, texts: Sequence[str], scope: SearchScope) -> ColumnElement[bool]:
-        """Return a condition that finds all links that contain all these texts, with an index. It may find others too.
+    def look_up_texts(self, alternatives: Sequence[Sequence[str]], scope: SearchScope) -> ColumnElement[bool]:
+        """Return a condition that uses an index to find the links that contain all texts of one of the alternatives.
 
-        Each text must have at least 3 characters.
+        It may find other links too. Each text must have at least 3 characters.
         """
         ...
 

@@ -33,12 +33,16 @@ class SqliteSearch:
         in_any_case = SEARCHED_TEXT.bool_op("GLOB")(f"*{''.join(map(_in_any_case, text))}*")
         return or_(links.c.title.contains(text, autoescape=True), in_any_case)  # the first check is faster
 
-    def look_up_texts(self, texts: Sequence[str], scope: SearchScope) -> ColumnElement[bool]:
-        phrases = " AND ".join('"{}"'.format(text.replace('"', '""')) for text in texts)
-        return _is_among(_TEXTS.c.rowid, _TEXTS.c.links_search.match(phrases), scope)
+    def look_up_texts(self, alternatives: Sequence[Sequence[str]], scope: SearchScope) -> ColumnElement[bool]:
+        query = " OR ".join(" AND ".join(map(_as_phrase, texts)) for texts in alternatives)
+        return _is_among(_TEXTS.c.rowid, _TEXTS.c.links_search.match(query), scope)
 
     def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool]:
         return _is_among(_TAGS.c.link, _TAGS.c.tag == tag, scope)
+
+
+def _as_phrase(text: str) -> str:
+    return '"{}"'.format(text.replace('"', '""'))
 
 
 def _in_any_case(character: str) -> str:

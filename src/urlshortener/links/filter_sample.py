@@ -28,8 +28,9 @@ class FilterSample:
     def from_rows(cls, conditions: FilterConditions, rows: Rows) -> "FilterSample":
         """`rows` is the result of `conditions.sample_statement(SAMPLE_SIZE)`."""
         texts = TextSample((row.text for row in rows), SAMPLE_SIZE)
-        parts = {term: texts.parts_to_look_up(text) for term, text in conditions.texts.items()}
-        candidates = {term: texts.share_found(*parts[term]) for term in parts}
+        spellings = conditions.spellings
+        parts = {text: texts.parts_to_look_up(text) for term in spellings for text in spellings[term]}
+        candidates = {term: max(texts.share_found(*parts[text]) for text in spellings[term]) for term in spellings}
         if "tag" in candidates:
             candidates["tag"] = sum(row.has_tag for row in rows) / SAMPLE_SIZE
         return cls(

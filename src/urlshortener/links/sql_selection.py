@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from itertools import product
 from typing import Any, Literal
 from uuid import UUID
 
@@ -14,6 +15,7 @@ from urlshortener.database.base import Database
 from urlshortener.database.schema import (
     HAS_CODE,
     IS_IN_OTHER_SPACE,
+    SEARCHED_LENGTH,
     SEARCHED_TEXT,
     links,
     without_index,
@@ -22,6 +24,7 @@ from urlshortener.database.search import SearchScope
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
 from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter
+from urlshortener.links.target_url import as_in_target
 from urlshortener.principal import FIRST_SPACE
 
 Conditions = Sequence[ColumnElement[bool]]
@@ -45,7 +48,7 @@ class FilterConditions:
     selection: LinkFilter
     now: datetime
     until: datetime | None = None  # if set, lookups may skip links that were created later
-    parts: Mapping[Term, Sequence[str]] = field(default_factory=dict)  # only these parts of `texts` are looked up
+    parts: Mapping[str, Sequence[str]] = field(default_factory=dict)  # only these parts of a spelling are looked up
 
     @property
     def terms(self) -> frozenset[Term]:
@@ -54,11 +57,15 @@ class FilterConditions:
         return frozenset(term for term, value in zip(_TERMS, values, strict=True) if value is not None)
 
     @property
-    def texts(self) -> Mapping[Term, str]:
-        """For each term, a text that all its matches contain."""
-        selection = self.selection
-        texts = {"text": selection.text, "tag": _as_json(selection.tag or ""), "domain": selection.domain or ""}
-        return {term: texts[term] for term in self.terms}
+    def spellings(self) -> Mapping[Term, Sequence[str]]:
+        """For each term, the ways in which it can appear in the searched text of a link."""
+        text = self.selection.text
+        spellings = {
+            "text": list(dict.fromkeys([text, _as_in_tag(text), as_in_target(text)[:SEARCHED_LENGTH]])),
+            "tag": [_as_json(self.selection.tag or "")],
+            "domain": [self.selection.domain or ""],
+        }
+        return {term: spellings[term] for term in self.terms}
 
     @property
     def can_search_newest(self) -> bool:
@@ -136,15 +143,9 @@ class FilterConditions:
 
     def _look_up_texts(self, terms: Collection[Term], scope: SearchScope) -> ColumnElement[bool]:
         """Look up all terms in the search index. Combining it with the index of tags would be slower."""
-        others = [part for term in sorted(terms) if term != "text" for part in self._parts(term)]
-        text = self._parts("text") if "text" in terms else []
-        spellings = sorted({tuple(text), tuple(map(_as_in_tag, text))})
-        if len(spellings) > 1:  # a limit for each spelling could skip matches
-            scope = replace(scope, newest=None)
-        return or_(*(self.database.search.look_up_texts([*others, *parts], scope) for parts in spellings))
-
-    def _parts(self, term: Term) -> Sequence[str]:
-        return self.parts.get(term) or [self.texts[term]]
+        combinations = product(*(self.spellings[term] for term in sorted(terms)))
+        alternatives = [[part for text in texts for part in self.parts.get(text, [text])] for texts in combinations]
+        return self.database.search.look_up_texts(alternatives, scope)
 
     def _check(self, term: Term) -> ColumnElement[bool]:
         """Return the condition for a term that checks each link."""
@@ -152,7 +153,7 @@ class FilterConditions:
         if term == "tag":
             return _has_tag(value)
         if term == "text":
-            return or_(*map(self.database.search.contains, sorted({value, _as_in_tag(value)})))
+            return or_(*map(self.database.search.contains, self.spellings["text"]))
         return without_index(_leads_to(value))
 
     def _state(self) -> Conditions:

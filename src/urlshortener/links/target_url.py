@@ -1,8 +1,10 @@
 """Validates and normalises target URLs."""
 
 import re
+import string
 from collections.abc import Collection
 from functools import reduce
+from urllib.parse import quote
 
 import ada_url
 
@@ -67,6 +69,16 @@ def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
     if not is_safe_location(href):
         raise InvalidUrl(Message("This is not a valid URL."))
     return href
+
+
+def as_in_target(text: str) -> str:
+    """Return a URL, or a part of its path or query, as it would appear in a normalised URL."""
+    if text.isascii():
+        return text
+    try:
+        return normalise_url(text)
+    except InvalidUrl:
+        return quote(text, safe=string.punctuation)
 
 
 def normalise_domain(text: str) -> str:
