@@ -114,11 +114,11 @@ async def catalogue(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIter
 async def test_lists_and_totals_do_not_depend_on_the_sample(
     catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch, estimate: float, rest: float, checked: int
 ) -> None:
-    async def sample(_: object, conditions: FilterConditions) -> FilterSample:
+    async def sample(_: object, conditions: FilterConditions, **__: bool) -> FilterSample:
         parts = {text: [text[:3], text[-3:]] for texts in conditions.spellings.values() for text in texts}
         narrowed = replace(conditions, parts=parts)
         candidates = dict.fromkeys(conditions.terms, estimate)
-        return FilterSample(narrowed, estimate, rest, candidates, [later(13), later(7.5), later(1)])
+        return FilterSample(narrowed, estimate, rest, candidates, [(later(time), True) for time in (13, 7.5, 1)])
 
     monkeypatch.setattr(sql_lists.SqlLinkLists, "_sample", sample)
     monkeypatch.setattr(sql_lists, "_MAX_CHECKED", checked)

@@ -101,7 +101,9 @@ async def test_the_migrations_create_the_tables_that_schema_py_defines(empty_dat
 
 def _is_comparable(_: object, name: str | None, *__: object) -> bool:
     """Exclude the search indexes, and indexes of expressions, which Alembic cannot compare."""
-    return name not in ("links_lookup_code", "links_tags") and not (name or "").startswith("links_search")
+    return name not in ("links_lookup_code", "links_tags", "links_tagged") and not (name or "").startswith(
+        "links_search"
+    )
 
 
 async def test_existing_codes_that_differ_only_in_case_keep_their_links(empty_database: EmptyDatabase) -> None:

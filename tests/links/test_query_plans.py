@@ -171,13 +171,15 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
         (LinkFilter("code4321"), r"links_search(_by_period)?\b"),
         (LinkFilter("code4321", tag="sale"), r"links_search(_by_period)?\b"),
         (LinkFilter(domain="evil.example"), r"(?s)links_search(_by_period)?\b.*links_expired_url"),
-        (LinkFilter(tag="sale"), "links_search_tags|links_tags"),
+        (LinkFilter(tag="sale"), "links_search_(tags|by_period)"),
         (LinkFilter(state="disabled"), "links_disabled"),
         (LinkFilter(state="expired"), "links_with_end"),
         (LinkFilter(state="scheduled"), "links_with_start"),
     ):
         await store.page(100, selection=replace(selection, space=FIRST_SPACE))
         assert re.search(index, await database.plan(-1)), selection
+    await store.tags(100)
+    assert re.search("links_tags|links_tagged", await database.plan(-1))
     await store.page(100, selection=LinkFilter("example", space=FIRST_SPACE), sort=CLICKS)
     assert "link_clicks_most" in await database.plan(-1)
     await database.long_transaction(_tagging_sampled_links)

@@ -16,7 +16,6 @@ from sqlalchemy import (
     and_,
     any_,
     case,
-    cast,
     collate,
     column,
     func,
@@ -26,10 +25,9 @@ from sqlalchemy import (
     table,
     type_coerce,
 )
-from sqlalchemy.dialects.postgresql import ARRAY, JSONB
+from sqlalchemy.dialects.postgresql import ARRAY
 
 from urlshortener.database.schema import (
-    HAS_TAGS,
     SEARCHED_LENGTH,
     SEARCHED_TEXT,
     START_OF_TARGET,
@@ -73,8 +71,6 @@ class PostgresqlSearch:
         return and_(is_found, func.links_search_periods(links.c.created_at, type_=_KEYS).overlap(periods))
 
     def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool]:
-        if scope.newest is None:
-            return and_(HAS_TAGS, cast(links.c.tags, JSONB).contains(func.jsonb_build_array(literal(tag, Text))))
         tagged = select(_TAGS.c.link).where(_TAGS.c.tag == tag)
         if scope.until is not None:
             tagged = tagged.where(_TAGS.c.created_at <= scope.until)

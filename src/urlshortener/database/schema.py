@@ -171,7 +171,7 @@ HAS_CODE = links.c.code != literal_column("''")
 """Always true. Queries need this condition to use the SQLite index `links_search_text` (migration 0022)."""
 
 HAS_TAGS = links.c.tags != literal_column("'[]'")
-"""Queries need this condition to use the index `links_tags`."""
+"""Queries need this condition to use the index of tagged links (migrations 0010 and 0024)."""
 
 _SPACE: ColumnElement[str] = literal_column("' '")
 SEARCHED_LENGTH = 256

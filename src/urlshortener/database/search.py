@@ -42,7 +42,10 @@ class LinkSearch(Protocol):
         ...
 
     def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool]:
-        """Return the condition that a link has a tag. It uses an index, and the limit `newest`."""
+        """Return the condition that a link has a tag. It uses an index, and the limit `newest`.
+
+        Without a limit, it is only fast if `finds_newest_texts`. Otherwise, look up the tag as a text.
+        """
         ...
 
 

@@ -47,6 +47,7 @@ class SqlLinkLists:
     def __init__(self, database: Database, now: Callable[[], datetime]) -> None:
         self._database = database
         self._now = now
+        self._last_sample: tuple[LinkFilter | None, Rows] = None, []
 
     async def page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
@@ -70,7 +71,8 @@ class SqlLinkLists:
 
         If many links match, the first links of the list fill the page. Otherwise, all matches are found and sorted.
         """
-        sample = await self._sample(query.filter)
+        # A page requests its total right after its list, so the total can reuse the sample.
+        sample = await self._sample(query.filter, may_reuse=not query.is_sorted)
         query = replace(query, filter=sample.filter)
         if _is_worth_scanning(query, sample) and (rows := await self._scan_first_links(query, sample)) is not None:
             return rows
@@ -116,6 +118,8 @@ class SqlLinkLists:
         return None if is_long else [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)))]
 
     async def _sort(self, query: ListQuery, conditions: Conditions, sample: FilterSample) -> Rows:
+        if not query.is_sorted:
+            return await self._read(select(*query.columns).where(*conditions).limit(query.limit))
         return await self._read(sorting_statement(query, conditions, is_rare=sample.matches < RARE))
 
     async def _read_in_order(self, query: ListQuery, *, is_fast: bool) -> Rows:
@@ -127,7 +131,8 @@ class SqlLinkLists:
         return rows
 
     async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
-        return [code for code, _ in await self._list(ListQuery([links.c.code], self._conditions(selection), limit))]
+        query = ListQuery([links.c.code], self._conditions(selection), limit, is_sorted=False)
+        return [row[0] for row in await self._list(query)]
 
     async def find_tagged(self, tag: str, limit: int, space: str) -> Sequence[str]:
         conditions = self._conditions(LinkFilter(tag=tag, space=space))
@@ -161,8 +166,12 @@ class SqlLinkLists:
             return False
         return await self.count(replace(selection, text="", tag=None, domain=None), _MANY) == _MANY
 
-    async def _sample(self, conditions: FilterConditions) -> FilterSample:
-        return FilterSample.from_rows(conditions, await self._read(conditions.sample_statement(SAMPLE_SIZE)))
+    async def _sample(self, conditions: FilterConditions, *, may_reuse: bool = False) -> FilterSample:
+        selection, rows = self._last_sample
+        if not may_reuse or selection != conditions.selection:
+            rows = await self._read(conditions.sample_statement(SAMPLE_SIZE))
+            self._last_sample = conditions.selection, rows
+        return FilterSample.from_rows(conditions, rows)
 
     def _conditions(self, selection: LinkFilter) -> FilterConditions:
         return FilterConditions(self._database, selection, self._now())
@@ -181,6 +190,8 @@ class SqlLinkLists:
 
 def _is_worth_scanning(query: ListQuery, sample: FilterSample) -> bool:
     """Whether checking links in the order of the list may fill the page."""
+    if query.sort == CREATED and sample.has_only_old_matches:
+        return False
     if query.sort == CREATED:
         # A lookup of the newest matches is faster than a long scan, unless the rest of the filter excludes them.
         return sample.matches_in_rest * (_MAX_CHECKED if sample.has_narrow_rest else _FIRST_CHECKED) >= query.limit

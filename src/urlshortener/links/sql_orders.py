@@ -36,6 +36,7 @@ class ListQuery:
     limit: int
     sort: str = CREATED
     after: PageCursor | None = None
+    is_sorted: bool = True  # if not, the result may have any of the matches, in any order
 
     @property
     def is_for_deleted(self) -> bool:

@@ -37,6 +37,8 @@ IS_RESTORABLE = and_(links.c.deleted_at.is_not(None), links.c.target != PURGED_T
 # Every id passes this comparison. Without it, SQLite would not use the index `links_expired_url`.
 _HAS_EXPIRED_URL = and_(links.c.expired_url.is_not(None), links.c.id >= UUID(int=0))
 _TERMS: Sequence[Term] = ("text", "tag", "domain")
+_TAGS = type_coerce(links.c.tags, Text)
+_HAS_SHORT_TARGET = func.length(links.c.target) <= SEARCHED_LENGTH
 _SAMPLED = links.alias("sampled")
 
 
@@ -116,7 +118,7 @@ class FilterConditions:
             self.without_indexes().label("matches"),
             without_index(and_(*self.without_terms())).label("matches_without_terms"),
             (self._check("tag") if "tag" in self.terms else false()).label("has_tag"),
-            (SEARCHED_TEXT if self._uses_search_index else literal("")).label("text"),
+            SEARCHED_TEXT.label("text"),
             links.c.created_at,
         ).where(links.c.id.in_(sample))
 
@@ -128,10 +130,10 @@ class FilterConditions:
         rest = *self._fields(), *map(without_index, [*self._dates(), *self._state()])
         until = min(filter(None, (self.until, self.selection.created_before)), default=None)
         scope = SearchScope(self.selection.created_after, until, newest)
-        if not self._uses_search_index:
+        if not self._uses_search_index and (newest or self.database.search.finds_newest_texts):
             return [*rest, self.database.search.look_up_tag(self.selection.tag or "", scope)]
         is_found = self._look_up_texts(terms, scope)
-        checks = [*rest, *map(self._check, sorted(terms))]
+        checks = [*rest, *map(self._confirm, sorted(terms))]
         if "domain" not in terms:
             return [is_found, *checks]
         conditions = [or_(is_found, _HAS_EXPIRED_URL), *checks]
@@ -146,6 +148,15 @@ class FilterConditions:
         combinations = product(*(self.spellings[term] for term in sorted(terms)))
         alternatives = [[part for text in texts for part in self.parts.get(text, [text])] for texts in combinations]
         return self.database.search.look_up_texts(alternatives, scope)
+
+    def _confirm(self, term: Term) -> ColumnElement[bool]:
+        """Like `_check`, but faster if most links have the term: it first checks single columns."""
+        if term != "text":
+            return self._check(term)
+        text = self.selection.text
+        is_in_target = and_(links.c.target.contains(text, autoescape=True), _HAS_SHORT_TARGET)
+        is_in_column = (column.contains(text, autoescape=True) for column in (_TAGS, links.c.title))
+        return without_index(or_(*is_in_column, is_in_target, self._check(term)))
 
     def _check(self, term: Term) -> ColumnElement[bool]:
         """Return the condition for a term that checks each link."""
@@ -201,9 +212,8 @@ def _as_in_tag(text: str) -> str:
 
 def _has_tag(tag: str) -> ColumnElement[bool]:
     """Like `LinkSearch.look_up_tag`, but check each row. Searching the JSON text is faster than parsing it."""
-    tags = type_coerce(links.c.tags, Text)
     # Match the preceding `[` or `,` too, so that an escaped quotation mark inside another tag does not match.
-    return without_index(or_(*(tags.contains(before + _as_json(tag), autoescape=True) for before in "[,")))
+    return without_index(or_(*(_TAGS.contains(before + _as_json(tag), autoescape=True) for before in "[,")))
 
 
 def _as_json(text: str) -> str:

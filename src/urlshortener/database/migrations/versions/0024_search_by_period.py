@@ -49,6 +49,8 @@ _POSTGRESQL = (
     """,
     # With statistics, the planner would not use the index for common texts.
     "ALTER INDEX links_search_by_period ALTER COLUMN 1 SET STATISTICS 0, ALTER COLUMN 2 SET STATISTICS 0",
+    # The search index also finds tags. Counting the links of each tag only needs to know which links have any.
+    "CREATE INDEX links_tagged ON links (owner) WHERE deleted_at IS NULL AND tags != '[]'",
 )
 
 

@@ -1,4 +1,4 @@
-"""Drop the search index of PostgreSQL that migration 0024 replaces.
+"""Drop the indexes of PostgreSQL that migration 0024 replaces.
 
 This is a migration of its own, because it is repeated if it does not get its lock at once.
 """
@@ -11,4 +11,4 @@ down_revision = "0024"
 
 def upgrade() -> None:
     if op.get_bind().dialect.name == "postgresql":
-        op.execute("DROP INDEX links_search")
+        op.execute("DROP INDEX links_search, links_tags")
