@@ -188,7 +188,7 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
         expect(page.get_by_text("The URL must start with")).to_be_in_viewport()
         page.get_by_label("Leads to, row 8").fill("example.com/7")
         page.get_by_role("button", name="Create 40 links").click()
-        expect(page.get_by_role("heading", name="40 links created")).to_be_visible()
+        expect(page.get_by_role("heading", name="40 links created")).to_be_focused()
         page.get_by_role("link", name="Print QR codes").click()
         expect(page.get_by_role("img", name="QR code of")).to_have_count(40)
         picture = page.get_by_role("img", name="QR code of").first

@@ -99,7 +99,10 @@ document.addEventListener("htmx:afterSettle", (event) => {
   const saved = document.getElementById("saved");
   saved?.scrollIntoView({ block: "nearest" }); // after Enter in the first field, it may be outside the window
   // A screen reader notices that htmx has replaced the page only if the focus moves.
-  const start = saved ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
+  // With `autofocus`, it would move too early, and Orca would continue to read somewhere else.
+  const first = document.querySelector("[data-read-first]");
+  if (first) document.activeElement.blur(); // htmx has returned the focus to the form
+  const start = saved ?? first ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
   const message = document.querySelector("main p[role=alert]") ?? document.querySelector("p.message, #saved")?.firstChild;
   setTimeout(() => { // let the screen reader read the new page first
     if (start && document.activeElement === document.body) {
