@@ -12,7 +12,7 @@ from alembic.migration import MigrationContext
 from alembic.script import ScriptDirectory
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from tests.links.stores import NOW, draft, later, opened, servers
+from tests.links.stores import NOW, draft, later, migrated_copy, opened, servers
 from urlshortener.database import migrations, postgresql, sqlite
 from urlshortener.database.base import Database
 from urlshortener.database.migrations import MigrationOutcome, newest
@@ -169,6 +169,19 @@ async def test_the_index_of_tags_is_rebuilt_after_an_older_dump_was_restored(emp
     await empty_database.do(restore)
     assert (await empty_database.migrate()).after == NEWEST
     assert await empty_database.do(lambda connection: connection.scalar(sa.text("TABLE links_search_tags"))) is None
+
+
+@pytest.mark.parametrize("options", [["--clean", "--if-exists"], ["--data-only", "--table=links"]], ids=["all", "rows"])
+async def test_links_are_found_after_a_dump_was_restored(request: pytest.FixtureRequest, options: list[str]) -> None:
+    """pg_restore empties the search path, so functions must not rely on it."""
+    server = request.getfixturevalue("postgresql")
+    source, target = await migrated_copy(server, request), await migrated_copy(server, request)
+    async with opened(SqlLinkRepository(postgresql.PostgresqlDatabase(servers(source, server)))) as store:
+        await store.add_many([draft("cat", title="Größe", tags=("pet",))])
+    server.dump_and_restore(source, target, *options)
+    async with opened(SqlLinkRepository(postgresql.PostgresqlDatabase(servers(target, server)))) as store:
+        assert await store.find_codes(LinkFilter("ÖßE", created_after=NOW), 5) == ["cat"]
+    assert server.run_sql("SELECT tag FROM links_search_tags", database=target) == "pet"
 
 
 async def test_a_link_with_an_empty_expired_url_is_repaired(empty_database: EmptyDatabase) -> None:

@@ -1,17 +1,17 @@
 """The contract of LinkRepository, tested with every database."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Callable
+from dataclasses import replace
 from datetime import timedelta
-from itertools import product
 from pathlib import Path
 from typing import Any
-from uuid import UUID, uuid4
+from uuid import uuid4
 
 import pytest
 import sqlalchemy as sa
 
+from tests.links.conftest import Kind
 from tests.links.stores import (
     NOW,
     codes_in_order,
@@ -19,16 +19,10 @@ from tests.links.stores import (
     keyed,
     later,
     listening,
-    migrated_copy,
-    migrated_file,
     opened,
-    servers,
     sqlite_store,
 )
-from tests.local_servers.postgresql import PostgresqlPair
-from urlshortener.analytics.link_clicks import LinkClicks
-from urlshortener.analytics.repository import LinkStats
-from urlshortener.database import migrations, postgresql, sqlite, sqlite_search
+from urlshortener.database import migrations
 from urlshortener.database.base import Database
 from urlshortener.database.schema import idempotency_keys, links
 from urlshortener.errors import (
@@ -40,57 +34,10 @@ from urlshortener.errors import (
     KeyReused,
     StoreUnavailable,
 )
-from urlshortener.links import filter_sample, sql_lists
 from urlshortener.links.bulk_change import BulkChange
-from urlshortener.links.link import IF_NONE, PURGED_TARGET, Change, ClickTotal, Draft, Link
+from urlshortener.links.link import IF_NONE, PURGED_TARGET, Change, Draft, Link
 from urlshortener.links.selection import LinkFilter, LinkPage
 from urlshortener.links.sql_repository import SqlLinkRepository
-from urlshortener.links.target_url import normalise_url
-
-
-@dataclass
-class Kind:
-    """An empty database with its tables."""
-
-    name: str
-    connect: Callable[[], Database]
-    catch_up: Callable[[], None] = lambda: None  # waits until the replica has everything
-
-
-@pytest.fixture(scope="session")
-def shared_pair() -> Iterator[PostgresqlPair]:
-    """A primary and a replica, shared by all tests of this file."""
-    with PostgresqlPair() as pair:
-        pair.start()
-        yield pair
-
-
-@pytest.fixture(params=["sqlite", "postgresql", "postgresql with a replica"])
-async def kind(request: pytest.FixtureRequest, tmp_path: Path) -> Kind:
-    match request.param:
-        case "sqlite":
-            path = await migrated_file(tmp_path)
-            return Kind("sqlite", lambda: sqlite.SqliteDatabase(path))
-        case "postgresql":
-            server = request.getfixturevalue("postgresql")
-            address = servers(await migrated_copy(server, request), server)
-            return Kind("postgresql", lambda: postgresql.PostgresqlDatabase(address))
-        case _:
-            pair: PostgresqlPair = request.getfixturevalue("shared_pair")
-            name = await migrated_copy(pair.primary, request)
-            address, replica = servers(name, *pair.members), servers(name, pair.replica)
-            return Kind("replica", lambda: postgresql.PostgresqlDatabase(address, replica), pair.wait_until_replicating)
-
-
-@pytest.fixture
-async def connections(kind: Kind) -> Database:
-    return kind.connect()
-
-
-@pytest.fixture
-async def store(connections: Database) -> AsyncIterator[SqlLinkRepository]:
-    async with opened(SqlLinkRepository(connections)) as store:
-        yield store
 
 
 async def add(store: SqlLinkRepository, new: Draft) -> Link:
@@ -590,245 +537,6 @@ async def test_tags_are_counted(store: SqlLinkRepository) -> None:
     assert sorted(counts[2:]) == [('ends with "a', 1), ("größe", 1), ('quoted "c"', 1)]
     assert [tag.name for tag in await store.tags(1)] == ["a"]
     assert sorted(await store.find_tagged("a", 10)) == ["code-0", "code-1", "code-2"]
-
-
-async def test_pages_contain_every_link_once_newest_first_without_deleted_links(store: SqlLinkRepository) -> None:
-    drafts = [draft(f"code-{n}", created_at=later(n // 3)) for n in range(20)]
-    await store.add_many(drafts)
-    await store.delete("code-7", later())
-    page = await store.page(4)
-    seen = [*page.links]
-    while page.next is not None:
-        page = await store.page(4, page.next)
-        assert 0 < len(page.links) <= 4
-        seen += page.links
-    expected = sorted((new for new in drafts if new.code != "code-7"), key=lambda new: (new.created_at, new.id))
-    assert [link.code for link in seen] == [new.code for new in reversed(expected)]
-
-
-def _scan_for_every_term(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Search for texts, tags and domains without their indexes, as if most links had them."""
-    monkeypatch.setattr(filter_sample.FilterSample, "terms_to_check", property(lambda sample: sample.filter.terms))
-
-
-@pytest.fixture
-async def shop(store: SqlLinkRepository) -> SqlLinkRepository:
-    """Links with different targets, titles, tags and states."""
-    url = "https://shop.example/"
-    new = [
-        draft("ant", f"{url}shoes", tags=("summer",)),
-        draft("bee", f"{url}shoes?red", tags=("sale", "summer"), expires_at=later(60)),
-        draft("cat", url, title="Größe", starts_at=NOW + timedelta(days=36_500)),
-        draft("dog", f"{url}100%25", title="100% off", tags=("summer sale",)),
-        draft("elk", url, title="ΠΡΟΣΦΟΡΕΣ İstanbul", tags=("a", 'a 7" disc', "mer s")),
-        draft("fox", f"{url}shoes", title='Größe 100% red 7" disc', tags=("a", "summer")),
-        draft("gnu", f"{url}shoes", title="Größe 100% red", tags=("a", "summer")),
-    ]
-    await store.add_many([replace(each, created_at=later(number)) for number, each in enumerate(new)])
-    await store.change("dog", Change(enabled=False), later(100))
-    await store.delete("gnu", later(101))
-    return store
-
-
-@pytest.mark.parametrize(
-    ("selection", "codes"),
-    [
-        (LinkFilter(), "fox elk dog cat bee ant"),
-        (LinkFilter("SHOES"), "fox bee ant"),
-        (LinkFilter("größe"), "fox cat"),
-        (LinkFilter("100%"), "fox dog"),
-        (LinkFilter("mer s"), "elk dog"),
-        (LinkFilter("ant"), "ant"),
-        (LinkFilter("ΠΡΟΣΦΟΡΕΣ"), "elk"),  # Σ at the end of a word has another lower-case letter
-        (LinkFilter("İstan"), "elk"),
-        (LinkFilter('7" disc'), "fox elk"),
-        (LinkFilter('7" disc', tag="summer"), "fox"),
-        (LinkFilter("nothing"), ""),
-        (LinkFilter(tag="summer"), "fox bee ant"),
-        (LinkFilter(tag="a"), "fox elk"),
-        (LinkFilter(tag='a 7" disc'), "elk"),
-        (LinkFilter("red", tag="summer"), "fox bee"),
-        (LinkFilter(target="https://shop.example/shoes"), "fox ant"),
-        (LinkFilter(domain="shop.example"), "fox elk dog cat bee ant"),
-        (LinkFilter("red", domain="shop.example", tag="summer"), "fox bee"),
-        (LinkFilter(state="disabled"), "dog"),
-        (LinkFilter(state="expired"), "bee"),
-        (LinkFilter(state="scheduled"), "cat"),
-        (LinkFilter(state="active"), "fox elk ant"),
-        (LinkFilter(created_after=later(2), created_before=later(4)), "dog cat"),
-        (LinkFilter(codes=("ant", "elk", "gnu", "no\0code")), "elk ant"),
-        (LinkFilter(tag="a", codes=("ant", "elk")), "elk"),
-        (LinkFilter(codes=()), ""),
-    ],
-)
-async def test_links_are_listed_and_counted_by_filter(
-    shop: SqlLinkRepository, selection: LinkFilter, codes: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    assert [link.code for link in (await shop.page(10, selection=selection)).links] == codes.split()
-    assert await shop.count(selection) == len(codes.split())
-    assert await shop.count(selection, limit=2) == min(2, len(codes.split()))
-    _scan_for_every_term(monkeypatch)
-    assert [link.code for link in (await shop.page(10, selection=selection)).links] == codes.split()
-    assert await shop.count(selection) == len(codes.split())
-    monkeypatch.setattr(sql_lists, "_MANY", 0)  # so every filter seems to match many links
-    assert await shop.count(selection) == len(codes.split())
-
-
-async def test_old_links_with_an_expired_url_do_not_hide_links_to_the_same_domain(
-    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(sql_lists, "_NEWEST", 1)
-    url = "https://evil.example/"
-    for number, code in enumerate(("ant", "bee")):
-        await store.add_many([draft(code, expired_url=url, created_at=later(number))])
-    for number, code in enumerate(("cat", "dog"), 2):
-        await store.add_many([draft(code, url, created_at=later(number))])
-    page = await store.page(2, selection=LinkFilter(domain="evil.example"))
-    assert [link.code for link in page.links] == ["dog", "cat"]
-
-
-async def test_links_to_a_domain_and_its_subdomains_are_found(store: SqlLinkRepository) -> None:
-    targets = {
-        "the-domain": "https://evil.example/",
-        "subdomain": "http://a.b.evil.example/?x",
-        "port": "https://evil.example:8443/",
-        "root-dot": "https://www.evil.example./",
-        "other-name": "https://not-evil.example/",
-        "other-end": "https://evil.example.org/",
-        "in-path": "https://good.example/https://evil.example/",
-        "in-query": "https://good.example/?u=https://www.evil.example/",
-        "no-dot": "https://evilxexample.org/",
-    }
-    await store.add_many([draft(code, target) for code, target in targets.items()])
-    await store.add_many([draft("after-end", "https://good.example/", expired_url="https://evil.example/")])
-    found = (await store.page(10, selection=LinkFilter(domain="evil.example"))).links
-    assert {link.code for link in found} == {"the-domain", "subdomain", "port", "root-dot", "after-end"}
-
-
-async def test_a_search_continues_after_the_newest_matches(
-    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(sql_lists, "_NEWEST", 5)
-    monkeypatch.setattr(sqlite_search, "_MAX_DISORDER", 2)
-    drafts = [replace(draft(f"code-{n}", tags=("a",) * (n % 3 > 0)), created_at=later(n // 2)) for n in range(40)]
-    for each in drafts:
-        await store.add_many([each])
-    found = await store.page(4, selection=LinkFilter(tag="a"))
-    codes = [link.code for link in found.links]
-    while found.next is not None:
-        found = await store.page(4, found.next, LinkFilter(tag="a"))
-        codes += [link.code for link in found.links]
-    expected = sorted((each for each in drafts if each.tags), key=lambda each: (each.created_at, each.id), reverse=True)
-    assert codes == [each.code for each in expected]
-
-
-@pytest.mark.parametrize("selection", [LinkFilter("sale"), LinkFilter(tag="sale")])
-async def test_a_search_skips_none_of_the_links_that_were_created_together(
-    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, selection: LinkFilter
-) -> None:
-    monkeypatch.setattr(sql_lists, "_NEWEST", 3)
-    await store.add_many([draft(f"code-{n}", id=UUID(int=9 - n), tags=("sale",)) for n in range(5)])
-    assert [link.code for link in (await store.page(2, selection=selection)).links] == ["code-0", "code-1"]
-
-
-async def test_a_search_with_a_quotation_mark_skips_no_links(
-    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(sql_lists, "_NEWEST", 4)
-    await store.add_many([draft(f"tag-{n}", tags=('24" screen',), created_at=later(n)) for n in range(5)])
-    await store.add_many([draft(f"title-{n}", title='24" screen', created_at=later(n)) for n in range(5, 10)])
-    page = await store.page(5, selection=LinkFilter('24" screen'))
-    assert [link.code for link in page.links] == ["title-9", "title-8", "title-7", "title-6", "title-5"]
-
-
-@pytest.mark.parametrize(
-    ("text", "codes"),
-    [
-        ("東京タワー", ["title", "path"]),
-        ("wiki/東京", ["path"]),
-        ("https://münchen.example/größe 7", ["host"]),
-        ("%E6%9D%B1%E4%BA%AC", ["path"]),
-        (f"https://example.com/{'長' * 40}", ["long"]),  # more than 256 characters after escaping
-        ("大阪タワー", []),
-    ],
-)
-async def test_a_target_is_found_by_the_letters_that_were_escaped_in_it(
-    store: SqlLinkRepository, text: str, codes: list[str]
-) -> None:
-    targets = {
-        "path": "https://ja.example/wiki/東京タワー",
-        "host": "https://münchen.example/größe 7",
-        "long": f"https://example.com/{'長' * 40}",
-    }
-    await store.add_many([draft(code, normalise_url(target)) for code, target in targets.items()])
-    await store.add_many([draft("title", title="東京タワー", created_at=later(1))])
-    assert [link.code for link in (await store.page(9, selection=LinkFilter(text))).links] == codes
-
-
-async def test_the_search_index_follows_changes(shop: SqlLinkRepository) -> None:
-    await shop.change("ant", Change(title="Boots", tags=("winter",), target="https://other.example/"), later())
-    for text, codes in (("boots", ["ant"]), ("winter", ["ant"]), ("other.ex", ["ant"]), ("shoes", ["fox", "bee"])):
-        assert [link.code for link in (await shop.page(10, selection=LinkFilter(text))).links] == codes
-    for tag, codes in (("winter", ["ant"]), ("summer", ["fox", "bee"])):
-        assert [link.code for link in (await shop.page(10, selection=LinkFilter(tag=tag))).links] == codes
-
-
-@pytest.mark.parametrize("is_common", [True, False], ids=["as a common tag", "as a rare tag"])
-async def test_a_tag_does_not_match_parts_of_other_tags(
-    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, is_common: bool
-) -> None:
-    if is_common:
-        _scan_for_every_term(monkeypatch)
-    tags = ["sale", 'a"sale', 'sale"', '["sale"]', "sale\\", "s_le", "s%", "sales", "セール", "sa/le"]
-    await store.add_many([draft(f"only{n}", tags=(tag,)) for n, tag in enumerate(tags)])
-    await store.add_many([draft(f"last{n}", tags=("!", tag)) for n, tag in enumerate(tags)])
-    for n, tag in enumerate(tags):
-        selection = LinkFilter(tag=tag)
-        assert [link.code for link in (await store.page(9, None, selection, "clicks")).links] == [
-            f"only{n}",
-            f"last{n}",
-        ]
-        assert sorted(await store.find_codes(selection, 9)) == [f"last{n}", f"only{n}"]
-        assert await store.count(selection) == 2
-
-
-async def test_only_the_beginning_of_a_target_is_searched(
-    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    await store.add_many([draft(f"ends-{n}", "https://a.example/".ljust(n - 4, "x") + "word") for n in (256, 257)])
-    assert await store.count(LinkFilter("word")) == 1
-    _scan_for_every_term(monkeypatch)
-    assert await store.count(LinkFilter("word")) == await store.count(LinkFilter("WORD")) == 1
-
-
-@pytest.mark.parametrize(
-    ("sort", "codes"),
-    [
-        ("created", "fox elk dog cat bee ant"),
-        ("changed", "dog fox elk cat bee ant"),
-        ("clicks", "bee ant elk fox dog cat"),
-        ("last_click", "elk ant bee dog fox cat"),
-    ],
-)
-async def test_links_are_sorted_and_paged(
-    shop: SqlLinkRepository, connections: Database, sort: str, codes: str
-) -> None:
-    totals = [
-        LinkStats("ant", 2, 0, 0, later(2)),
-        LinkStats("bee", 7, 0, 0, later(1)),
-        LinkStats("elk", 1, 0, 0, later(3)),
-        LinkStats("dog", 1, 1, 0, later(0)),  # only followed by a bot
-    ]
-    await LinkClicks(connections).save(totals)
-    assert await shop.clicks(["ant", "cat"]) == {"ant": ClickTotal(2, later(2))}
-    few_matches = LinkFilter(created_after=NOW)  # these are sorted without an index
-    for size, selection in product((1, 2, 3, 6), (LinkFilter(), few_matches)):
-        page = await shop.page(size, None, selection, sort)
-        seen = [*page.links]
-        while page.next is not None:
-            page = await shop.page(size, page.next, selection, sort)
-            seen += page.links
-        assert [link.code for link in seen] == codes.split()
 
 
 @pytest.mark.parametrize("code", ["", "a\0b", "\ud800", "x" * 70, "a b", "ö"])

@@ -96,6 +96,13 @@ class Postgresql(Server):
         self.run_sql(f"CREATE DATABASE {name} OWNER app TEMPLATE {template}")
         return name
 
+    def dump_and_restore(self, source: str, target: str, *options: str) -> None:
+        """Copy a database with pg_dump and pg_restore. `options` are passed to pg_restore."""
+        login, dump = ["-U", "postgres", "-p", str(self.port), "-h", self._sockets], self.data / f"{source}.dump"
+        self._run(self._programs / "pg_dump", *login, "-Fc", "-f", dump, source)
+        self._run(self._programs / "pg_restore", *login, "--exit-on-error", *options, "-d", target, dump)
+        dump.unlink()
+
     def drop_database(self, name: str) -> None:
         """Delete a database. If this happens soon after its creation, its files are never written to the disk."""
         self.run_sql(f"DROP DATABASE {name} WITH (FORCE)", limit_seconds=60)

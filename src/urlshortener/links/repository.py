@@ -23,7 +23,7 @@ class StoredLink:
 
 
 class LinkRepository(Protocol):
-    """Links in a database. tests/links/test_repository.py tests every implementation.
+    """Links in a database. tests/links/test_repository*.py test every implementation.
 
     Every method except `listen` returns or fails within a few seconds. StoreUnavailable means that nothing was changed.
     OutcomeUnknown means that a write may or may not have been committed. `add_many` can then be called again with the
