@@ -214,6 +214,19 @@ async def test_postgresql_searches_old_links_by_period(database: RecordingDataba
     assert "links_created" not in plan, plan
 
 
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+async def test_postgresql_does_not_compute_trigrams_during_a_search(database: RecordingDatabase) -> None:
+    for selection in (
+        LinkFilter("größe", space="new"),  # the statistics have no links in this space
+        LinkFilter("größe", domain="evil.example", created_after=NOW),
+        LinkFilter("größe", state="deleted"),
+    ):
+        await SqlLinkRepository(database).count(selection)
+        plan = await database.plan(-1)
+        assert "links_search_by_period" in plan, plan
+        assert not re.search("Filter: .*links_search_trigrams", plan), plan
+
+
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 async def test_sqlite_counts_many_matches_with_the_search_text_index(database: RecordingDatabase) -> None:
     await database.long_transaction(lambda connection: connection.execute(sa.update(links).values(expires_at=NOW)))

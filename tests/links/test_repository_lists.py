@@ -179,7 +179,9 @@ async def test_a_search_with_a_quotation_mark_skips_no_links(
         ("wiki/東京", ["path"]),
         ("https://münchen.example/größe 7", ["host"]),
         ("%E6%9D%B1%E4%BA%AC", ["path"]),
-        (f"https://example.com/{'長' * 40}", ["long"]),  # more than 256 characters after escaping
+        ("München.example/größe", ["host"]),
+        ("https://ja.example/ü/..", []),
+        (f"https://example.com/{'長' * 40}-other", []),  # the same first 256 characters after escaping
         ("大阪タワー", []),
     ],
 )

@@ -30,9 +30,13 @@ def test_one_trigram_is_enough_if_the_others_find_the_same_links(text: str, part
 
 
 def test_common_trigrams_are_combined_if_they_narrow_down_the_search() -> None:
-    sample = TextSample(["abc bcd", "abc", "bcd", "other"], 4)
+    sample = TextSample(["abcd", "abc", "bcd", "other"], 4)
     assert sample.parts_to_look_up("abcd") == ["abc", "bcd"]
     assert (sample.share_found("abc"), sample.share_found("abc", "bcd")) == (0.5, 0.25)
+
+
+def test_a_longer_part_is_looked_up_if_many_links_have_the_trigrams_in_another_order() -> None:
+    assert TextSample(["summer sale for kids"] * 9, 9).parts_to_look_up("summer kids") == ["er k"]
 
 
 def test_a_small_database_is_searched_for_the_whole_text() -> None:

@@ -98,7 +98,8 @@ class Postgresql(Server):
 
     def dump_and_restore(self, source: str, target: str, *options: str) -> None:
         """Copy a database with pg_dump and pg_restore. `options` are passed to pg_restore."""
-        login, dump = ["-U", "postgres", "-p", str(self.port), "-h", self._sockets], self.data / f"{source}.dump"
+        login = "-U", "postgres", "-p", str(self.port), "-h", self._sockets
+        dump = self.data / f"{source}.dump"
         self._run(self._programs / "pg_dump", *login, "-Fc", "-f", dump, source)
         self._run(self._programs / "pg_restore", *login, "--exit-on-error", *options, "-d", target, dump)
         dump.unlink()

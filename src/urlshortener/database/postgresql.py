@@ -134,6 +134,7 @@ async def migrate(servers: Servers) -> MigrationOutcome:
                 first = first or outcome
                 if outcome.is_complete:
                     return replace(outcome, before=first.before)
+                started_at = clock()  # building an index may have taken longer than the time for retries
                 continue
             except _Retry as error:
                 retry_seconds = MIGRATE_SECONDS if error.reason == "table locked" else FIND_PRIMARY_SECONDS

@@ -64,13 +64,16 @@ class PostgresqlSearch:
         return without_index(contains)
 
     def look_up_texts(self, alternatives: Sequence[Sequence[str]], scope: SearchScope) -> ColumnElement[bool]:
-        is_found = or_(*(and_(*map(_has_trigrams, texts)) for texts in alternatives))
-        if scope.since is None and scope.until is None:
-            return is_found
-        periods = list(periods_between(scope.since, scope.until))
-        return and_(is_found, func.links_search_periods(links.c.created_at, type_=_KEYS).overlap(periods))
+        in_time = []
+        if scope.since is not None or scope.until is not None:
+            periods = list(periods_between(scope.since, scope.until))
+            in_time = [func.links_search_periods(links.c.created_at, type_=_KEYS).overlap(periods)]
+        # Unless each alternative is one complete lookup, PostgreSQL may check it again for each link.
+        return or_(*(and_(*map(_has_trigrams, texts), *in_time) for texts in alternatives))
 
-    def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool]:
+    def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool] | None:
+        if scope.newest is None:  # each entry of the index would need a separate lookup of its link
+            return None
         tagged = select(_TAGS.c.link).where(_TAGS.c.tag == tag)
         if scope.until is not None:
             tagged = tagged.where(_TAGS.c.created_at <= scope.until)

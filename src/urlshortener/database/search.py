@@ -41,10 +41,10 @@ class LinkSearch(Protocol):
         """
         ...
 
-    def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool]:
-        """Return the condition that a link has a tag. It uses an index, and the limit `newest`.
+    def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool] | None:
+        """Return the condition that a link has a tag. It uses the index of tags, and the limit `newest`.
 
-        Without a limit, it is only fast if `finds_newest_texts`. Otherwise, look up the tag as a text.
+        Return None if looking up the tag as a text is faster.
         """
         ...
 

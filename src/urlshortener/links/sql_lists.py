@@ -86,7 +86,7 @@ class SqlLinkLists:
         """Check links in the order of the list. Return None if too few of them match to fill the page."""
         rows: Rows = []
         # The indexes of states, creators and spaces are in the order of creation, so they can narrow such a scan.
-        narrowed = query.filter.without_terms() if query.sort == CREATED else []
+        narrowed = query.filter.rest() if query.sort == CREATED else []
         for part in index_ranges(query):
             found = await self._scan_range(replace(query, limit=query.limit - len(rows)), part.where(narrowed), sample)
             if found is None:
@@ -114,13 +114,13 @@ class SqlLinkLists:
         if query.sort == CREATED:  # a lookup of the newest matches is faster than a longer scan
             return None
         # The rest of the range may be short, for example because few links have clicks.
-        is_long = await self._read(part.select_last_key(1 + int(sample.matches * _FULL_SORT_COST)))
+        is_long = await self._read(part.select_last_key(1 + int(sample.matching_share * _FULL_SORT_COST)))
         return None if is_long else [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)))]
 
     async def _sort(self, query: ListQuery, conditions: Conditions, sample: FilterSample) -> Rows:
         if not query.is_sorted:
             return await self._read(select(*query.columns).where(*conditions).limit(query.limit))
-        return await self._read(sorting_statement(query, conditions, is_rare=sample.matches < RARE))
+        return await self._read(sorting_statement(query, conditions, is_rare=sample.matching_share < RARE))
 
     async def _read_in_order(self, query: ListQuery, *, is_fast: bool) -> Rows:
         conditions = query.filter.all()
@@ -143,7 +143,7 @@ class SqlLinkLists:
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
         if limit is None:
-            sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions, 1.0, 1.0, {})
+            sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions)
             return await self._count(await self._for_all_matches(sample))
         if conditions.terms:
             return len(await self.find_codes(selection, limit))
@@ -190,14 +190,13 @@ class SqlLinkLists:
 
 def _is_worth_scanning(query: ListQuery, sample: FilterSample) -> bool:
     """Whether checking links in the order of the list may fill the page."""
-    if query.sort == CREATED and sample.has_only_old_matches:
-        return False
     if query.sort == CREATED:
         # A lookup of the newest matches is faster than a long scan, unless the rest of the filter excludes them.
-        return sample.matches_in_rest * (_MAX_CHECKED if sample.has_narrow_rest else _FIRST_CHECKED) >= query.limit
+        checked = _MAX_CHECKED if sample.is_rest_selective else _FIRST_CHECKED
+        return not sample.has_only_old_matches and sample.share_with_terms * checked >= query.limit
     if query.is_for_deleted and query.sort == CHANGED:  # no index has this order
         return False
-    return sample.matches > 0
+    return sample.matching_share > 0
 
 
 def _searches_of_newest_links(query: ListQuery, sample: FilterSample) -> Iterable[Conditions]:
@@ -205,11 +204,11 @@ def _searches_of_newest_links(query: ListQuery, sample: FilterSample) -> Iterabl
     conditions, limit = query.filter, query.limit
     if query.sort != CREATED:
         return []
-    if len(conditions.terms) > 1 and not sample.matches:
+    if len(conditions.terms) > 1 and not sample.matching_share:
         return []  # if the terms hardly overlap, the lookup of the newest matches would find all matches
     if conditions.can_search_periods:
         return (conditions.created_since(start).all() for start in sample.period_starts)
     if not conditions.can_search_newest:
         return []
-    counts = [_NEWEST_IF_COMMON] if sample.matches and limit < _NEWEST_IF_COMMON else []
+    counts = [_NEWEST_IF_COMMON] if sample.matching_share and limit < _NEWEST_IF_COMMON else []
     return map(conditions.among_newest, [*counts, max(_NEWEST, 2 * limit)])

@@ -24,7 +24,7 @@ from urlshortener.database.search import SearchScope
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
 from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter
-from urlshortener.links.target_url import as_in_target
+from urlshortener.links.target_url import escaped_spellings
 from urlshortener.principal import FIRST_SPACE
 
 Conditions = Sequence[ColumnElement[bool]]
@@ -63,9 +63,9 @@ class FilterConditions:
         """For each term, the ways in which it can appear in the searched text of a link."""
         text = self.selection.text
         spellings = {
-            "text": list(dict.fromkeys([text, _as_in_tag(text), as_in_target(text)[:SEARCHED_LENGTH]])),
+            "text": list(dict.fromkeys([text, _as_in_tag(text), *escaped_spellings(text)])),
             "tag": [_as_json(self.selection.tag or "")],
-            "domain": [self.selection.domain or ""],
+            "domain": [f"{before}{self.selection.domain}" for before in "/."],
         }
         return {term: spellings[term] for term in self.terms}
 
@@ -77,11 +77,7 @@ class FilterConditions:
     @property
     def can_search_periods(self) -> bool:
         """Whether the search index only returns matches between `created_after` and `created_before`."""
-        return self._uses_search_index and not self.database.search.finds_newest_texts
-
-    @property
-    def _uses_search_index(self) -> bool:
-        return bool(self.terms - {"tag"})
+        return bool(self.terms - {"tag"}) and not self.database.search.finds_newest_texts
 
     def created_since(self, time: datetime) -> "FilterConditions":
         """Return the conditions for the matches that were created at this time or later."""
@@ -96,7 +92,8 @@ class FilterConditions:
         """Return conditions for the newest matches. The index returns about `count` links."""
         return self._look_up(self.terms, count)
 
-    def without_terms(self) -> Conditions:
+    def rest(self) -> Conditions:
+        """Return the conditions for the rest of the filter: everything except its terms."""
         return [*self._fields(), *self._dates(), *self._state()]
 
     def without_indexes(self) -> ColumnElement[bool]:
@@ -116,7 +113,7 @@ class FilterConditions:
         sample = select(_SAMPLED.c.id).order_by(_SAMPLED.c.id).limit(size)  # ids are random
         return select(
             self.without_indexes().label("matches"),
-            without_index(and_(*self.without_terms())).label("matches_without_terms"),
+            without_index(and_(*self.rest())).label("matches_rest"),
             (self._check("tag") if "tag" in self.terms else false()).label("has_tag"),
             SEARCHED_TEXT.label("text"),
             links.c.created_at,
@@ -125,15 +122,16 @@ class FilterConditions:
     def _look_up(self, terms: Collection[Term], newest: int | None = None) -> Conditions:
         """Return the conditions of the filter, but only for these terms. They are looked up in an index."""
         if not terms:
-            return self.without_terms()
-        # The index of a state or of dates would only slow the query down.
-        rest = *self._fields(), *map(without_index, [*self._dates(), *self._state()])
+            return self.rest()
+        # With another index, PostgreSQL would compute the trigrams of each link, and SQLite would read too many links.
+        rest = without_index(and_(*self.rest()))
         until = min(filter(None, (self.until, self.selection.created_before)), default=None)
         scope = SearchScope(self.selection.created_after, until, newest)
-        if not self._uses_search_index and (newest or self.database.search.finds_newest_texts):
-            return [*rest, self.database.search.look_up_tag(self.selection.tag or "", scope)]
+        has_tag = self.database.search.look_up_tag(self.selection.tag or "", scope) if self.terms == {"tag"} else None
+        if has_tag is not None:
+            return [has_tag, rest]
         is_found = self._look_up_texts(terms, scope)
-        checks = [*rest, *map(self._confirm, sorted(terms))]
+        checks = [rest, *map(self._confirm, sorted(terms))]
         if "domain" not in terms:
             return [is_found, *checks]
         conditions = [or_(is_found, _HAS_EXPIRED_URL), *checks]

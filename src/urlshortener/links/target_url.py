@@ -1,9 +1,10 @@
 """Validates and normalises target URLs."""
 
+import contextlib
 import re
 import string
 from collections.abc import Collection
-from functools import reduce
+from functools import partial, reduce
 from urllib.parse import quote
 
 import ada_url
@@ -33,6 +34,7 @@ _SAFE_LOCATION = re.compile(
     rf"(?:https?://|(?!(?:https?|{'|'.join(sorted(UNSAFE_SCHEMES))}):)[a-z][a-z0-9+.-]*:)[\x21-\x7e]+"
 )
 _DOMAIN = re.compile(r"[^\s/?#@:%\\]+\.[^\s/?#@:%\\]+")
+_STARTS_WITH_DOMAIN = re.compile(r"(?P<scheme>(?:https?://)?)(?P<domain>[\w-]+(?:\.[\w-]+)+)(?P<rest>(?:[:/].*)?)")
 _ASCII_DOMAIN = re.compile(r"[a-z0-9_-]+(?:\.[a-z0-9_-]+)+")
 _IPV4 = re.compile(r"(?:[0-9]+\.){3}[0-9]+")
 _MAX_HOST_LENGTH = 248  # so that the searched text, the first 256 characters of a URL, contains the whole host
@@ -71,14 +73,19 @@ def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
     return href
 
 
-def as_in_target(text: str) -> str:
-    """Return a URL, or a part of its path or query, as it would appear in a normalised URL."""
+def escaped_spellings(text: str) -> list[str]:
+    """Return how a part of a URL with non-ASCII letters may appear in a normalised URL. ASCII text has no spellings.
+
+    Letters and spaces in a path or a query are percent-encoded. A domain at the start of the text is converted too.
+    """
     if text.isascii():
-        return text
-    try:
-        return normalise_url(text)
-    except InvalidUrl:
-        return quote(text, safe=string.punctuation)
+        return []
+    escape = partial(quote, safe=string.punctuation)
+    spellings = [escape(text)]
+    if (start := _STARTS_WITH_DOMAIN.fullmatch(text)) and not start["domain"].isascii():
+        with contextlib.suppress(InvalidUrl):
+            spellings.append(start["scheme"] + normalise_domain(start["domain"]) + escape(start["rest"]))
+    return spellings
 
 
 def normalise_domain(text: str) -> str:

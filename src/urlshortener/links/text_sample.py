@@ -34,7 +34,20 @@ class TextSample:
         rarest = min(self._rare_parts(text), key=lambda part: (self.share_found(part), -len(part)), default=None)
         if rarest is not None and self.share_found(rarest) < _MIN_RELIABLE_SHARE:
             return [rarest]
+        if self.share_found(text) - self._share_with(text) >= _MIN_RELIABLE_SHARE:
+            return [self._shortest_part(text)]  # many links have the trigrams in another order, which SQLite can skip
         return self._fewest_trigrams(text)
+
+    def _share_with(self, text: str) -> float:
+        return sum(text.lower() in each for each in self._texts) / self._size
+
+    def _shortest_part(self, text: str) -> str:
+        """Shorten a text at both ends, as long as no more links in the sample contain it."""
+        share = self._share_with(text)
+        for without_end in (slice(1, None), slice(-1)):
+            while len(text) > _TRIGRAM and self._share_with(text[without_end]) == share:
+                text = text[without_end]
+        return text
 
     def _find(self, trigram: str) -> set[int]:
         if trigram not in self._found:
@@ -49,7 +62,7 @@ class TextSample:
                 yield text[rare[0] : rare[-1] + _TRIGRAM]
 
     def _fewest_trigrams(self, text: str) -> Sequence[str]:
-        """Return a few trigrams of a text that find the same links as all of them."""
+        """Return a few trigrams of a text that find the same links in the sample as all of its trigrams."""
         chosen: list[str] = []
         share = self.share_found(text)
         while not chosen or self.share_found(*chosen) > share:

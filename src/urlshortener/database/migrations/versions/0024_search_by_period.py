@@ -11,7 +11,7 @@ down_revision = "0023"
 
 # After an older dump was restored with `pg_restore --clean`, the functions still exist.
 _POSTGRESQL = (
-    # The high cost keeps the planner from calling this function for each row instead of using the index.
+    # With this high cost, the planner prefers the index to calling the function for each row of the table.
     """
     CREATE OR REPLACE FUNCTION links_search_trigrams(searched text) RETURNS bigint[]
     LANGUAGE plpgsql IMMUTABLE STRICT COST 10000 AS $$
