@@ -77,10 +77,10 @@ class SqlLinkLists:
         if _is_worth_scanning(query, sample) and (rows := await self._scan_first_links(query, sample)) is not None:
             return rows
         for conditions in _searches_of_newest_links(query, sample):
-            rows = await self._sort(query, conditions, sample)
+            rows = await self._read_matches(query, conditions, sample)
             if len(rows) == query.limit:
                 return rows
-        return await self._sort(query, await self._for_all_matches(sample), sample)
+        return await self._read_matches(query, await self._for_all_matches(sample), sample)
 
     async def _scan_first_links(self, query: ListQuery, sample: FilterSample) -> Rows | None:
         """Check links in the order of the list. Return None if too few of them match to fill the page."""
@@ -117,7 +117,7 @@ class SqlLinkLists:
         is_long = await self._read(part.select_last_key(1 + int(sample.matching_share * _FULL_SORT_COST)))
         return None if is_long else [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)))]
 
-    async def _sort(self, query: ListQuery, conditions: Conditions, sample: FilterSample) -> Rows:
+    async def _read_matches(self, query: ListQuery, conditions: Conditions, sample: FilterSample) -> Rows:
         if not query.is_sorted:
             return await self._read(select(*query.columns).where(*conditions).limit(query.limit))
         return await self._read(sorting_statement(query, conditions, is_rare=sample.matching_share < RARE))
