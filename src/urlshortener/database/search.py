@@ -10,7 +10,7 @@ from sqlalchemy import ColumnElement
 
 @dataclass(frozen=True, slots=True)
 class SearchScope:
-    """The links that a lookup must find. It may find others too."""
+    """Limits that make a lookup faster. A database may ignore them."""
 
     since: datetime | None = None  # links created earlier may be skipped
     until: datetime | None = None  # links created later may be skipped

@@ -13,8 +13,8 @@ from urlshortener.links.text_sample import TextSample
 
 SAMPLE_SIZE = 200
 RARE = 0.02  # reading up to this share of all links is fast
-_MOST = 0.6  # if this share of links has a term, checking every link is faster than a lookup
-_MAX_MISSING = 5  # by chance, the newest links in the sample rarely lack more than this many expected matches
+_MIN_SHARE_FOR_SCAN = 0.6  # if this share of links has a term, checking every link is faster than a lookup
+_MAX_MISSING = 5  # if the newest links in the sample lack more matches than this, it is probably not by chance
 _RECENT = 10  # the tenth newest link in the sample marks the start of the recent links
 
 
@@ -50,7 +50,7 @@ class FilterSample:
     @property
     def is_rest_selective(self) -> bool:
         """Whether the rest of the filter excludes many links."""
-        return self.rest_share < _MOST
+        return self.rest_share < _MIN_SHARE_FOR_SCAN
 
     @property
     def share_with_terms(self) -> float:
@@ -79,5 +79,5 @@ class FilterSample:
     @property
     def terms_to_check(self) -> frozenset[Term]:
         """The terms that are faster to check than to look up: most links have them, or the rest selects fewer."""
-        min_share = min(max(2 * self.rest_share, RARE), _MOST)
+        min_share = min(max(2 * self.rest_share, RARE), _MIN_SHARE_FOR_SCAN)
         return frozenset(term for term, share in self.term_shares.items() if share >= min_share)

@@ -151,10 +151,10 @@ class SqlLinkLists:
 
     async def _for_all_matches(self, sample: FilterSample) -> Conditions:
         """Return the conditions that find all matches fastest."""
-        conditions, scanned = sample.filter, sample.terms_to_check
-        if scanned == conditions.terms and await self._needs_scan(conditions.selection):
+        conditions, checked = sample.filter, sample.terms_to_check
+        if checked == conditions.terms and await self._needs_scan(conditions.selection):
             return conditions.for_scan()
-        return conditions.all(scanned)
+        return conditions.all(checked)
 
     async def _needs_scan(self, selection: LinkFilter) -> bool:
         """Whether a full scan is fastest. Assumes that no term uses its index."""
@@ -205,7 +205,7 @@ def _searches_of_newest_links(query: ListQuery, sample: FilterSample) -> Iterabl
     if query.sort != CREATED:
         return []
     if len(conditions.terms) > 1 and not sample.matching_share:
-        return []  # if the terms hardly overlap, the lookup of the newest matches would find all matches
+        return []  # with so few matches, a lookup could not stop early, and would take as long as finding all
     if conditions.can_search_periods:
         return (conditions.created_since(start).all() for start in sample.period_starts)
     if not conditions.can_search_newest:

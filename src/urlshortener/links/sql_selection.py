@@ -76,7 +76,7 @@ class FilterConditions:
 
     @property
     def can_search_periods(self) -> bool:
-        """Whether the search index only returns matches between `created_after` and `created_before`."""
+        """Whether `created_since` makes a search faster, because the search index contains the time of creation."""
         return bool(self.terms - {"tag"}) and not self.database.search.finds_newest_texts
 
     def created_since(self, time: datetime) -> "FilterConditions":
@@ -84,9 +84,9 @@ class FilterConditions:
         since = max(time, self.selection.created_after or time)
         return replace(self, selection=replace(self.selection, created_after=since))
 
-    def all(self, scanned: Collection[Term] = ()) -> Conditions:
-        """Return conditions for all matches. The terms in `scanned` are checked in each link, without their index."""
-        return [*self._look_up(self.terms.difference(scanned)), *map(self._check, sorted(scanned))]
+    def all(self, checked: Collection[Term] = ()) -> Conditions:
+        """Return conditions for all matches. For the terms in `checked`, no index is used."""
+        return [*self._look_up(self.terms.difference(checked)), *map(self._check, sorted(checked))]
 
     def among_newest(self, count: int) -> Conditions:
         """Return conditions for the newest matches. The index returns about `count` links."""

@@ -74,7 +74,7 @@ def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
 
 
 def escaped_spellings(text: str) -> list[str]:
-    """Return how a part of a URL with non-ASCII letters may appear in a normalised URL. ASCII text has no spellings.
+    """Return the forms that a part of a URL may have in a normalised URL. The list is empty for ASCII text.
 
     Letters and spaces in a path or a query are percent-encoded. A domain at the start of the text is converted too.
     """

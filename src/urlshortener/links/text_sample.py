@@ -35,7 +35,7 @@ class TextSample:
         if rarest is not None and self.share_found(rarest) < _MIN_RELIABLE_SHARE:
             return [rarest]
         if self.share_found(text) - self._share_with(text) >= _MIN_RELIABLE_SHARE:
-            return [self._shortest_part(text)]  # many links have the trigrams in another order, which SQLite can skip
+            return [self._shortest_part(text)]  # SQLite then skips links that have the trigrams in another order
         return self._fewest_trigrams(text)
 
     def _share_with(self, text: str) -> float:
@@ -44,9 +44,10 @@ class TextSample:
     def _shortest_part(self, text: str) -> str:
         """Shorten a text at both ends, as long as no more links in the sample contain it."""
         share = self._share_with(text)
-        for without_end in (slice(1, None), slice(-1)):
-            while len(text) > _TRIGRAM and self._share_with(text[without_end]) == share:
-                text = text[without_end]
+        while len(text) > _TRIGRAM and self._share_with(text[1:]) == share:
+            text = text[1:]
+        while len(text) > _TRIGRAM and self._share_with(text[:-1]) == share:
+            text = text[:-1]
         return text
 
     def _find(self, trigram: str) -> set[int]:
