@@ -160,7 +160,8 @@ class FakeLinkRepository:
     ) -> Sequence[Link]:
         await self._called("change_many", codes)
         found = [self.primary[code] for code in codes if code in self.primary]
-        changed = [change.apply(link, now) for link in found if not link.is_deleted and change.affects(link)]
+        found = [link for link in found if link.is_deleted == change.restore]
+        changed = [change.apply(link, now) for link in found if change.affects(link)]
         self.primary.update({link.code: link for link in changed})
         await self._answered("change_many")
         return changed

@@ -460,6 +460,15 @@ async def test_many_links_can_be_deleted_together(store: SqlLinkRepository) -> N
     assert [link.code for link in (await store.page(9)).links] == ["bee"]
 
 
+async def test_many_links_can_be_restored_together(store: SqlLinkRepository) -> None:
+    await store.add_many([draft("ant"), draft("bee"), draft("cat")])
+    await store.delete("ant", later())
+    await store.purge("bee", later())
+    restored = await store.change_many(["ant", "bee", "cat"], BulkChange(restore=True), later(2))
+    assert [(link.code, link.version) for link in restored] == [("ant", 3)]
+    assert {link.code for link in (await store.page(9)).links} == {"ant", "cat"}
+
+
 async def test_if_one_link_would_have_too_many_tags_none_is_changed(store: SqlLinkRepository) -> None:
     await store.add_many([draft("ant"), draft("bee", tags=tuple(f"tag{number}" for number in range(32)))])
     with pytest.raises(InvalidBody, match="bee would have more than 32 tags"):

@@ -26,6 +26,7 @@ class BulkChange:
     add_tags: tuple[str, ...] = ()
     remove_tags: tuple[str, ...] = ()
     delete: bool = False
+    restore: bool = False  # only this change applies to deleted links
     only_tagged: str | None = None  # links without this tag are not changed
 
     def affects(self, link: Link) -> bool:
@@ -55,7 +56,7 @@ class BulkChange:
             expires_at=expires_at,
             expired_url=link.expired_url if isinstance(self.expired_url, Unchanged) else self.expired_url,
             tags=tuple(sorted(tags)),
-            deleted_at=now if self.delete else link.deleted_at,
+            deleted_at=now if self.delete else None,
             updated_at=max(link.updated_at, now),
             version=link.version + 1,
         )

@@ -108,7 +108,7 @@ class LinkRepository(Protocol):
     ) -> Sequence[Link]:
         """Change links in one transaction and notify every listener.
 
-        Return the changed links. Links that do not exist or were deleted are left out.
+        Return the changed links. Codes without a link are ignored, and so are deleted links, unless they are restored.
         """
         ...
 

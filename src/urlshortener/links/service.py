@@ -269,7 +269,8 @@ class LinkService:
             return await self.count(principal, self._check_bulk_filter(principal, selected))
         found = await self._repository.find_many(selected)
         return sum(
-            (link.code, link.space) == (code, principal.space) and not link.is_deleted for code, link in found.items()
+            (link.code, link.space, link.is_deleted) == (code, principal.space, change.restore)
+            for code, link in found.items()
         )
 
     async def tags(self, principal: Principal) -> Sequence[TagCount]:

@@ -10,19 +10,22 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from urlshortener.database.base import Database, columns_of
 from urlshortener.database.schema import HAS_TAGS, links
 from urlshortener.links.link import Link
-from urlshortener.links.sql_selection import IS_NOT_DELETED
+from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE
 
 _NAMES = [column.key for column in columns_of(Link, links)]
 
 
-async def lock_links(connection: AsyncConnection, database: Database, codes: Collection[str]) -> list[Link]:
-    """Lock and return the links with these codes, without deleted links. Only this transaction can then change them.
+async def lock_links(
+    connection: AsyncConnection, database: Database, codes: Collection[str], *, deleted: bool
+) -> list[Link]:
+    """Lock and return the links with these codes. Only this transaction can then change them.
 
+    With `deleted`, only links that can be restored are included; otherwise, only those that are not deleted.
     The links are locked in the order of their codes, so that simultaneous transactions cause no deadlock.
     """
     statement = (
         select(*columns_of(Link, links))
-        .where(database.any_of(links.c.code, codes), IS_NOT_DELETED)
+        .where(database.any_of(links.c.code, codes), IS_RESTORABLE if deleted else IS_NOT_DELETED)
         .order_by(links.c.code)
         .with_for_update()
     )
