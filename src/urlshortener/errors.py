@@ -102,7 +102,7 @@ class CodeTaken(InvalidRequest):
 
     def __init__(self, taken: str) -> None:
         super().__init__(
-            Message("The code %(code)s is already in use. Deleted links keep their codes.", code=taken), "code"
+            Message("The code %(code)s is already in use, or belongs to a deleted link.", code=taken), "code"
         )
 
 

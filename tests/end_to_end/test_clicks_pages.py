@@ -2,6 +2,7 @@
 
 import time
 
+import pytest
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
 from playwright.sync_api import Browser, Page, expect
 
@@ -46,6 +47,48 @@ def test_numbers_move_without_disturbing_the_reader(chromium: Browser, system: S
         expect(clicks_by_people(page)).to_have_text("2")
         page.get_by_label("Update the numbers").check()
         expect(clicks_by_people(page)).to_have_text("3", timeout=20_000)
+
+
+def test_unsaved_settings_are_kept_when_the_period_changes(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.get_by_label("Title").fill("Not saved yet")
+        page.get_by_label("Enabled").uncheck()
+        for name in ("7 days", "30 days"):
+            page.get_by_role("link", name=name).click()
+            expect(page.get_by_role("link", name=name)).to_have_attribute("aria-current", "true")
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Not saved yet disabled")
+
+
+@pytest.mark.parametrize("has_script", [True, False])
+def test_a_form_can_be_sent_again_after_signing_in(chromium: Browser, system: System, has_script: bool) -> None:
+    code = create_link(system)
+    with new_page(chromium, has_errors=True, java_script_enabled=has_script) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.get_by_label("Title").fill("Typed before")
+        page.context.clear_cookies()
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_text("Sign in again in another tab")).to_be_visible()
+        sign_in(page.context.new_page(), system)
+        if has_script:
+            page.get_by_role("button", name="Save").click()
+        else:
+            page.reload()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Typed before")
+
+
+@pytest.mark.parametrize("tag", [".", ".."])
+def test_a_tag_that_looks_like_a_relative_path_has_a_page(chromium: Browser, system: System, tag: str) -> None:
+    create_link(system, tags=[tag])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?tag={tag}")
+        page.get_by_role("link", name="Clicks on links with this tag").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text(f"Clicks on links with the tag “{tag}”")
 
 
 def test_numbers_stay_while_a_screen_reader_is_in_them(chromium: Browser, system: System) -> None:

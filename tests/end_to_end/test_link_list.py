@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
+from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
 from tests.end_to_end.test_dashboard import LOOKS, TARGET, _check, new_page, pages_of, shorten, sign_in
 
@@ -119,6 +120,74 @@ def test_a_campaign_is_added_to_the_target_and_offered_again(chromium: Browser, 
         page.get_by_role("button", name="news & more · spring").click()
         expect(page.get_by_label("Source")).to_have_value("news & more")
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
+
+
+def test_the_url_field_is_marked_only_after_an_error(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1)
+        url = page.get_by_label("Shorten a link")
+        usual = page.get_by_label("Search").evaluate("field => getComputedStyle(field).borderColor")
+        url.blur()
+        expect(url).to_have_css("border-color", usual)
+        url.fill("not a URL")
+        page.keyboard.press("Enter")
+        expect(url).to_have_attribute("aria-invalid", "true")
+        url.blur()
+        expect(url).not_to_have_css("border-color", usual)
+
+
+def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browser, system: System) -> None:
+    for _ in range(30):
+        create_link(system, tags=["thirty"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?tag=thirty")
+        boxes, all_matching = page.locator(".links [type=checkbox]"), page.get_by_label("All 30 links that match")
+        boxes.first.check()
+        all_matching.check()
+        boxes.last.uncheck()
+        expect(all_matching).not_to_be_checked()
+        expect(page.get_by_label("All on this page")).not_to_be_checked()
+        page.get_by_label("Tag", exact=True).fill("most")
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("Added the tag to 24 links.")).to_be_visible()
+        all_matching.check()
+        page.get_by_role("button", name="Delete", exact=True).click()
+        page.get_by_role("button", name="Delete 30 links").click()
+        page.get_by_role("link", name="Show deleted links").click()
+        page.get_by_role("button", name="Select this page").click()
+        all_matching.check()
+        _check(page)
+        page.get_by_role("button", name="Restore the selected links").click()
+        page.get_by_role("button", name="Restore 30 links").click()
+        expect(page.get_by_text("Restored 30 links.")).to_be_visible()
+
+
+def test_going_back_from_a_confirmation_shows_the_list(chromium: Browser, system: System) -> None:
+    create_link(system, tags=["old name"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?tag=old+name")
+        page.get_by_text("Rename or delete this tag").click()
+        page.get_by_role("button", name="Delete the tag").click()
+        expect(page.get_by_role("heading", name="Delete the tag of 1 link?")).to_be_visible()
+        page.go_back()
+        expect(page.get_by_role("link", name="Remove the filter old name")).to_be_visible()
+
+
+def test_an_error_is_visible_without_javascript_if_no_link_is_checked(chromium: Browser, system: System) -> None:
+    create_link(system, tags=[f"tag {number}" for number in range(32)])
+    for _ in range(25):
+        create_link(system, tags=["tag 0"])
+    with new_page(chromium, java_script_enabled=False) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?tag=tag+0")
+        page.locator(".links [type=checkbox]").first.check()
+        page.get_by_label("All 26 links that match").check()
+        page.get_by_label("Tag", exact=True).fill("one more")
+        page.get_by_role("button", name="Add tag").click()
+        page.get_by_role("button", name="to 26 links").click()
+        expect(page.get_by_text("would have more than 32 tags")).to_be_visible()
 
 
 def test_selected_links_are_downloaded(chromium: Browser, system: System) -> None:

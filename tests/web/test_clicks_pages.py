@@ -41,6 +41,24 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
     assert (await campaign.get("/ui/tags/unknown")).status_code == 404
 
 
+async def test_hours_are_shown_in_the_time_zone_of_the_reader(campaign: httpx.AsyncClient) -> None:
+    assert "your time zone" not in text_of(await campaign.get("/ui/clicks"))
+    campaign.cookies["timezone"] = "America/New_York"
+    today = await campaign.get("/ui/clicks?period=today")
+    assert re.findall('<th scope="row">([^<]+)</th>', today.text)[:2] == ["19:00", "20:00"]
+    assert "Days begin at midnight (UTC). That is 19:00 in your time zone (America/New_York)." in text_of(today)
+    days = await campaign.get("/ui/clicks?period=7d")
+    assert re.findall('<th scope="row">([^<]+)</th>', days.text)[6] == "Nov 23"
+
+
+@pytest.mark.parametrize("path", ["/ui/links/cat", "/ui/clicks", "/ui/tags/pets"])
+async def test_the_date_fields_offer_only_days_that_can_be_shown(campaign: httpx.AsyncClient, path: str) -> None:
+    [(first, last)] = re.findall('id="from"[^>]* min="([^"]+)" max="([^"]+)"', (await campaign.get(path)).text)
+    assert (await campaign.get(f"{path}?from={first}&to={last}")).status_code == 200
+    earlier = date.fromisoformat(first) - timedelta(days=1)
+    assert (await campaign.get(f"{path}?from={earlier}&to={last}")).status_code == 422
+
+
 async def test_the_page_of_all_links_shows_those_with_the_most_clicks(campaign: httpx.AsyncClient) -> None:
     page = await campaign.get("/ui/clicks?period=week&why=1")
     assert figures(page)["Clicks by people"] == "6"

@@ -79,9 +79,26 @@ async def save(browser: httpx.AsyncClient, code: str, **changes: str) -> httpx.R
 
 @pytest.mark.parametrize("path", ["/ui", "/ui/links/cat"])
 async def test_pages_redirect_to_the_sign_in_page_without_a_session(visitor: httpx.AsyncClient, path: str) -> None:
-    for method in ("GET", "POST"):
-        response = await visitor.request(method, path)
-        assert (response.status_code, response.headers["Location"].partition("?")[0]) == (303, "/ui/sign-in")
+    response = await visitor.get(path)
+    assert (response.status_code, response.headers["Location"].partition("?")[0]) == (303, "/ui/sign-in")
+
+
+@pytest.mark.parametrize("path", ["/ui", "/ui/links/cat"])
+async def test_a_form_without_a_session_is_not_redirected(visitor: httpx.AsyncClient, path: str) -> None:
+    """So the browser can send it again after signing in."""
+    response = await visitor.post(path, headers={"Accept": "text/html"})
+    assert response.status_code == 401
+    assert "Sign in again in another tab" in text_of(response)
+
+
+async def test_tags_can_be_separated_by_japanese_commas(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat", tags="春、夏\uff0c秋")
+    assert (await settings_form(browser, "cat"))["tags"] == "夏, 春, 秋"
+
+
+async def test_a_remembered_campaign_replaces_all_parameters(browser: httpx.AsyncClient) -> None:
+    page = await shorten(browser, "https://example.com/", utm_source="ads", utm_term="shoes", fill="utm_source=news")
+    assert "will lead to https://example.com/?utm_source=news Create" in text_of(page)
 
 
 async def test_a_partial_page_update_without_a_session_gets_a_401(visitor: httpx.AsyncClient) -> None:
@@ -197,7 +214,7 @@ async def test_https_is_added_to_an_address_without_scheme(browser: httpx.AsyncC
 async def test_the_form_keeps_its_input_after_an_error(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     response = await shorten(browser, "https://other.example/?a=<b>", code="cat", title="Another & one")
-    assert "The code cat is already in use." in response.text
+    assert "The code cat is already in use" in response.text
     assert 'value="https://other.example/?a=&lt;b&gt;"' in response.text
     assert 'value="Another &amp; one"' in response.text
 
@@ -484,7 +501,7 @@ async def test_a_deleted_link_can_be_restored_from_the_list(browser: httpx.Async
     page = await browser.get(deleted.headers["Location"])
     assert "Deleted cat Undo" in text_of(page)
     assert await found(browser) == []
-    restored = await browser.post("/ui/restore", data={"code": "cat"})
+    restored = await browser.post("/ui/change", data={"action": "restore", "code": "cat"})
     assert "Restored 1 link." in text_of(await browser.get(restored.headers["Location"]))
     assert await found(browser) == ["cat"]
     assert "Deleted cat" not in text_of(await browser.get(deleted.headers["Location"]))

@@ -89,7 +89,7 @@ async def test_every_row_shows_its_error_and_nothing_is_created_until_all_are_co
     page = await check(browser, "\n".join(["url,code", *rows, "https://example.com/5,emu"]))
     text = text_of(page)
     assert "4 links cannot be created yet: row 1, row 2, row 3, row 4." in text
-    assert "The code Cat is already in use." in text
+    assert "The code Cat is already in use" in text
     assert "The code dog is used for several links here." in text
     assert "The URL must start with" in text
     again = await send(browser, corrected(page, "Cat", "lynx"))

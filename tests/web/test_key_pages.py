@@ -28,6 +28,8 @@ async def test_an_invalid_key_shows_the_form_again(browser: httpx.AsyncClient) -
     assert 'value="admin" selected' in page.text
     page = await browser.post("/ui/keys", data={"name": "a", "end": "soon"})
     assert "Choose a date first." in text_of(page)
+    page = await browser.post("/ui/keys", data={"name": "a", "end": "2020-01-01"})
+    assert "The end must be in the future." in text_of(page)
     assert (await browser.post("/ui/keys", data={"revoke": "x"})).status_code == 422
 
 

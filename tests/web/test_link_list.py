@@ -164,7 +164,7 @@ async def test_several_deleted_links_are_restored_together(browser: httpx.AsyncC
     page = await browser.get(deleted.headers["Location"])
     assert "Deleted 3 links. Show deleted links" in text_of(page)
     assert "Restore the selected links" in text_of(await browser.get("/ui?state=deleted"))
-    await change(browser, "/ui/restore?state=deleted", code=["ant", "cat"])
+    await change(browser, "/ui/change?state=deleted", action="restore", code=["ant", "cat"])
     assert {*await found(browser)} == {"ant", "cat"}
 
 

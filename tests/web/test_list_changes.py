@@ -4,12 +4,13 @@ import csv
 import io
 import re
 import zipfile
+from datetime import timedelta
 from html import unescape
 
 import httpx
 import pytest
 
-from tests.web.conftest import API_KEY
+from tests.web.conftest import API_KEY, Clock
 from tests.web.test_dashboard import found, shorten, text_of
 from tests.web.test_qr_codes import read_png
 from urlshortener.links import service
@@ -85,6 +86,70 @@ async def test_all_links_that_match_are_changed_in_steps_after_a_confirmation(
     assert await found(browser) == ["dog"]
 
 
+async def test_links_that_are_created_after_the_question_are_not_changed(
+    browser: httpx.AsyncClient, clock: Clock
+) -> None:
+    question = await change(browser, "/ui/change?tag=sale", action="delete", all="yes")
+    clock.at += timedelta(seconds=1)
+    await shorten(browser, "https://example.com/", code="new", tags="sale")
+    deleted = await change(browser, "/ui/change?tag=sale", **hidden_fields(question))
+    assert "Deleted 5 links." in await result_of(browser, deleted)
+    assert await found(browser) == ["new", "dog"]
+
+
+async def test_the_question_is_repeated_if_more_links_match_by_now(browser: httpx.AsyncClient) -> None:
+    question = await change(browser, "/ui/change?tag=sale", action="delete", all="yes")
+    await change(browser, action="add_tag", tag="sale", code="dog")
+    repeated = await change(browser, "/ui/change?tag=sale", **hidden_fields(question))
+    assert "Delete 6 links?" in text_of(repeated)
+    assert len(await found(browser)) == 6
+    deleted = await change(browser, "/ui/change?tag=sale", **hidden_fields(repeated))
+    assert "Deleted 6 links." in await result_of(browser, deleted)
+
+
+@pytest.mark.parametrize("time", ["", "soon", "9999-12-31T23:59:59.999999+00:00", "0001-01-01T00:00:00+14:00"])
+async def test_a_confirmation_with_an_invalid_time_changes_nothing(browser: httpx.AsyncClient, time: str) -> None:
+    page = await change(browser, "/ui/change?tag=sale", action="delete", all="yes", total="5", asked_at=time)
+    assert "The form is not complete." in text_of(page)
+    assert len(await found(browser)) == 6
+
+
+async def test_all_deleted_links_that_match_are_restored_in_steps(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await change(browser, action="delete", code=await found(browser))
+    await change(browser, "/ui/erase", code="cat0")
+    monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 3)
+    path = "/ui/change?state=deleted&tag=sale"
+    question = await change(browser, path, action="restore", all="yes")
+    assert "Restore 4 links?" in text_of(question)
+    progress = await change(browser, path, **hidden_fields(question))
+    assert "Restored 4 links." in await result_of(browser, await change(browser, path, **hidden_fields(progress)))
+    assert {*await found(browser)} == {"cat1", "cat2", "cat3", "cat4"}
+    assert (await shortener.get("/cat1")).status_code == 307
+
+
+async def test_all_links_that_match_cannot_be_erased(browser: httpx.AsyncClient) -> None:
+    await change(browser, action="delete", code="dog")
+    assert (await change(browser, "/ui/erase?state=deleted", code="dog", all="yes")).status_code == 422
+    assert 'aria-label="Restore dog"' in (await browser.get("/ui?state=deleted")).text
+
+
+async def test_an_invalid_name_for_a_tag_is_shown_in_its_own_form(browser: httpx.AsyncClient) -> None:
+    for _ in range(25):  # so that the list offers to select all links that match
+        await shorten(browser, "https://example.com/", tags="sale")
+    page = await change(browser, "/ui/change?tag=sale", action="rename_tag", tag="a, b", all="yes")
+    [form] = re.findall('(?s)<details class="rename" open>.*?</details>', page.text)
+    assert 'value="a, b"' in form
+    assert "without commas" in form
+    assert 'name="all" value="yes" checked' not in page.text
+
+
+async def test_renaming_a_tag_to_another_case_changes_nothing(browser: httpx.AsyncClient) -> None:
+    renamed = await change(browser, "/ui/change?tag=sale", action="rename_tag", tag="Sale", all="yes")
+    assert renamed.headers["Location"] == "/ui?tag=sale"
+
+
 async def test_the_confirmation_names_the_filters(browser: httpx.AsyncClient) -> None:
     path = "/ui/change?q=cat&tag=sale&domain=example.com&state=active&since=2026-11-01"
     page = await change(browser, path, action="delete", all="yes")
@@ -122,7 +187,7 @@ async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.Asyn
     renamed = await change(browser, "/ui/change?tag=sale&q=cat3", **hidden_fields(renaming))
     assert "5 links" in await result_of(browser, renamed)
     assert len(await found(browser, tag="spring")) == 5
-    deleting = await change(browser, "/ui/change?tag=spring", action="delete_tag", tag="spring", all="yes")
+    deleting = await change(browser, "/ui/change?tag=spring", action="delete_tag", tag="", all="yes")
     deleted = await change(browser, "/ui/change?tag=spring", **hidden_fields(deleting))
     assert "Deleted the tag of 5 links." in await result_of(browser, deleted)
     assert await found(browser, tag="spring") == []
@@ -160,7 +225,7 @@ async def test_a_deleted_link_can_be_found_and_restored_later(browser: httpx.Asy
     assert 'aria-label="Restore dog"' in page.text
     assert "cat2" not in page.text
     assert "Restored 1 link." in await result_of(
-        browser, await change(browser, "/ui/restore?state=deleted", code="dog")
+        browser, await change(browser, "/ui/change?state=deleted", action="restore", code="dog")
     )
     assert "dog" in await found(browser)
     assert re.findall('"Restore (cat1|dog)"', (await browser.get("/ui?state=deleted")).text) == ["cat1"]
@@ -171,7 +236,7 @@ async def test_only_deleted_links_can_be_erased(browser: httpx.AsyncClient) -> N
     erased = await change(browser, "/ui/erase?state=deleted", code=["dog", "cat2", "unknown", "\0"])
     assert "Erased 1 link permanently." in await result_of(browser, erased)
     assert re.findall(r'"Restore (cat\d|dog)"', (await browser.get("/ui?state=deleted")).text) == ["cat1"]
-    assert "Restored 0 links." in await result_of(browser, await change(browser, "/ui/restore", code="dog"))
+    assert "Restored 0 links." in await result_of(browser, await change(browser, action="restore", code="dog"))
     assert "cat2" in await found(browser)
 
 

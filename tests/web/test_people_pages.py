@@ -151,7 +151,6 @@ REQUESTS = [
     ("POST", "/ui", Role.EDITOR),
     ("POST", "/ui/links/cat", Role.EDITOR),
     ("POST", "/ui/change", Role.EDITOR),
-    ("POST", "/ui/restore", Role.EDITOR),
     ("GET", "/ui/import", Role.EDITOR),
     ("POST", "/ui/import", Role.EDITOR),
     ("GET", "/ui/keys", Role.ADMIN),

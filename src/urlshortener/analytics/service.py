@@ -208,7 +208,7 @@ class AnalyticsService:
         By default, the period ends today and is 30 days long. Raises InvalidParameter.
         """
         today = self.today
-        oldest = self._retention.first_day(today)
+        oldest = self.first_day
         end = min(end or today + _DAY, today + _DAY)
         if start is None:
             start = max(max(end, oldest) - _DEFAULT_DAYS * _DAY, oldest)
@@ -325,6 +325,11 @@ class AnalyticsService:
         if before is None or before.start < self.first_single_day:
             return Series(counts)
         return Series(counts, [count for _, count in await self._count_value(code, dimension, value, before)])
+
+    @property
+    def first_day(self) -> date:
+        """The first day whose counts have not been deleted."""
+        return self._retention.first_day(self.today)
 
     @property
     def first_single_day(self) -> date:

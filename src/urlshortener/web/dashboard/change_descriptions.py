@@ -62,13 +62,13 @@ def _format(name: str, value: Any, zone: tzinfo) -> str:
     return text if name in ("target", "expired_url") else Message("“%(text)s”", text=text)
 
 
-def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None) -> Mapping[str, int]:
+def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None, zone: tzinfo) -> Mapping[str, int]:
     """Return the target changes in the period of a graph. Each formatted time maps to the index of its bar."""
     if clicks is None or not clicks.graph.buckets:
         return {}
     starts = [at for at, _ in clicks.graph.buckets]
     return {
-        local_time(change.changed_at, clicks.zone, clicks.time_format): bisect_right(starts, change.changed_at) - 1
+        clicks.label(change.changed_at, zone): bisect_right(starts, change.changed_at) - 1
         for change in reversed(changes)
         if "target" in change.fields
         and starts[0] <= change.changed_at

@@ -1,27 +1,27 @@
 """The pages on which people change or delete many links, and restore or erase deleted ones."""
 
-import contextlib
 import dataclasses
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import date
+from datetime import UTC, date, datetime, timedelta
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.time_series import parse_zone
-from urlshortener.errors import InvalidBody, InvalidRequest, NotFound
+from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.selection import DELETED, LinkFilter
+from urlshortener.links.selection import ALL, DELETED, LinkFilter
 from urlshortener.links.service import LinkService
+from urlshortener.links.tags import normalise_tag
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
 from urlshortener.web.dashboard.forms import read_fields
-from urlshortener.web.dashboard.link_form import error_messages, read_end, split_tags, with_scheme
+from urlshortener.web.dashboard.link_form import error_message, read_end, split_tags, with_scheme
 from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
@@ -69,11 +69,19 @@ _PAGES = {"print": QR_CODES, "download": DOWNLOAD}
 
 @dataclass(frozen=True, slots=True)
 class FailedChange:
-    """A form for selected links that has an error."""
+    """The error of a form in the list, and what was typed. By default, there was no error."""
 
-    message: str = ""  # empty: there was no error
+    message: str = ""  # for the form that changes the selected links
     codes: Sequence[str] = ()
     fields: Mapping[str, str] = field(default_factory=dict)
+    tag_message: str = ""  # for the form that renames a tag
+    tag: str = ""
+
+    @classmethod
+    def from_form(cls, message: str, form: Mapping[str, str], codes: Sequence[str]) -> "FailedChange":
+        if form.get("action") in _TAG_ACTIONS:
+            return cls(tag_message=message, tag=form.get("tag", ""))
+        return cls(message, codes, form)
 
 
 class ChangePages:
@@ -87,28 +95,23 @@ class ChangePages:
         links: LinkService,
         public_url: PublicUrl,
         show_failed: Callable[[Request, Principal, FailedChange], Awaitable[Response]],
+        now: Callable[[], datetime],
     ) -> None:
         self._links = links
         self._public_url = public_url
         self._show_failed = show_failed  # shows the list again
+        self._now = now
 
     async def show_list(self, request: Request, principal: Principal) -> Response:
         """Return to the list, for example when the page of a change is reloaded."""
         return redirect(self._view(request).url())
 
-    async def restore(self, request: Request, principal: Principal) -> Response:
-        """Restore deleted links."""
-        codes = [text for name, text in await read_fields(request) if name == "code"]
-        restored = 0
-        for code in codes:
-            with contextlib.suppress(NotFound):  # somebody has erased the link in the meantime
-                await self._links.restore(principal, code)
-                restored += 1
-        return _finished(self._view(request), "restore", restored)
-
     async def erase(self, request: Request, principal: Principal) -> Response:
         """Erase deleted links permanently. Links that somebody has restored in the meantime are kept."""
-        codes = tuple(text for name, text in await read_fields(request) if name == "code")
+        fields = await read_fields(request)
+        codes = tuple(text for name, text in fields if name == "code")
+        if "all" in dict(fields):
+            raise InvalidBody(Message("Links can only be erased one page at a time. Select them in the list."))
         if not codes:
             raise InvalidBody(Message("Select the links that you want to change."))
         deleted = await self._links.list(principal, len(codes), selection=LinkFilter(state=DELETED, codes=codes))
@@ -123,10 +126,10 @@ class ChangePages:
         try:
             return await self._change(request, principal, dict(fields), codes)
         except InvalidRequest as error:
-            [message] = error_messages(error).values()  # with the names of the fields on the page
+            message = error_message(error)
             if is_scripted(request):  # the browser shows the error, and keeps the page
                 raise InvalidBody(message) from None
-            return await self._show_failed(request, principal, FailedChange(message, codes, dict(fields)))
+            return await self._show_failed(request, principal, FailedChange.from_form(message, dict(fields), codes))
 
     async def _change(
         self, request: Request, principal: Principal, form: Mapping[str, str], codes: Sequence[str]
@@ -135,7 +138,7 @@ class ChangePages:
         codes = [] if "all" in form else codes
         if not codes and "all" not in form:
             raise InvalidBody(Message("Select the links that you want to change."))
-        if form.get("action") == "rename_tag" and form.get("tag") == view.tag:
+        if form.get("action") == "rename_tag" and normalise_tag(form.get("tag", "")) == normalise_tag(view.tag):
             return redirect(view.url())
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
@@ -154,11 +157,14 @@ class ChangePages:
         view = dataclasses.replace(view, after="")
         if form["action"] in _TAG_ACTIONS:  # these change the tag on all its links, not only on those that are shown
             view = ListView(tag=view.tag)
-        if "total" not in form:
-            count = await self._links.count_changes(principal, view.selection, change, own_hosts)
-            return await _confirmation(view, form, count)
+        form = {"asked_at": self._now().isoformat(), **form}
+        selection = _confirmed_links(view, form)
         after = parse_cursor(form["cursor"]) if "cursor" in form else None
-        changed = await self._links.change_many(principal, view.selection, change, own_hosts, after)
+        if after is None or "total" not in form:
+            count = await self._links.count_changes(principal, selection, change, own_hosts)
+            if "total" not in form or count > _number(form["total"]):  # ask again if more links match by now
+                return await _confirmation(view, form, count)
+        changed = await self._links.change_many(principal, selection, change, own_hosts, after)
         count = _number(form.get("count", "0")) + changed.count
         if changed.next is None:
             if form["action"] in _TAG_ACTIONS:
@@ -175,7 +181,7 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
     """Return the change that a form describes. Raises InvalidBody."""
     action = form.get("action", "")
     tags = tuple(split_tags(form.get("tag", "")))
-    if action.endswith("_tag") and not tags:
+    if action in ("add_tag", "remove_tag") and not tags:
         raise InvalidBody(Message("Type a tag first."), "tag")
     if action == "set_end":
         return BulkChange(expires_at=read_end(form.get("end", ""), parse_zone(form.get("zone", "UTC"))))
@@ -193,32 +199,46 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
         "enable": BulkChange(enabled=True),
         "disable": BulkChange(enabled=False),
         "delete": BulkChange(delete=True),
+        "restore": BulkChange(restore=True),
     }
     if action not in changes:
         raise InvalidBody(Message("The form is not complete."))
     return changes[action]
 
 
+def _confirmed_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
+    """Return the filter of a view, without the links that were created after the user was asked to confirm."""
+    if form["action"] in _TAG_ACTIONS or view.selection == ALL:  # ALL remains empty, so that LinkService rejects it
+        return view.selection
+    try:
+        end = datetime.fromisoformat(form["asked_at"]).astimezone(UTC) + timedelta.resolution
+    except (ValueError, OverflowError):
+        raise InvalidBody(Message("The form is not complete.")) from None
+    return dataclasses.replace(view.selection, created_before=min(end, view.selection.created_before or end))
+
+
 async def _confirmation(view: ListView, form: Mapping[str, str], total: int) -> Response:
     """Ask whether to change all these links."""
-    return await _step("confirm_change.html", view, form, total, {})
+    response = await _step("confirm_change.html", view, form, total, {})
+    response.headers["HX-Push-Url"] = view.url()  # so that going back and reloading both show the list
+    return response
 
 
 async def _progress(view: ListView, form: Mapping[str, str], *, total: int, count: int, cursor: str) -> Response:
     """Show how many links are changed. With JavaScript, the page submits its form at once to continue."""
-    return await _step("change_progress.html", view, form, total, {"count": str(count), "cursor": cursor})
+    response = await _step("change_progress.html", view, form, total, {"count": str(count), "cursor": cursor})
+    response.headers["HX-Push-Url"] = "false"
+    return response
 
 
 async def _step(
     template: str, view: ListView, form: Mapping[str, str], total: int, state: Mapping[str, str]
 ) -> Response:
     """Show a page whose form contains the fields for the next step."""
-    fields = {name: form.get(name, "") for name in ("action", "tag", "end", "expired_url", "zone")}
+    fields = {name: form.get(name, "") for name in ("action", "tag", "end", "expired_url", "zone", "asked_at")}
     title = translate(_ACTIONS[form["action"]][0], links=count_links(total), **fields | {"end": _day(fields["end"])})
     fields |= {"all": "yes", "total": str(total), **state}
-    response = await render(template, title=title, fields=fields, total=total, view=view, states=STATES)
-    response.headers["HX-Push-Url"] = "false"  # the URL of the list remains
-    return response
+    return await render(template, title=title, fields=fields, total=total, view=view, states=STATES)
 
 
 def _finished(view: ListView, action: str, count: int, selected: Sequence[str] = ()) -> Response:

@@ -7,7 +7,7 @@ import asyncio
 import dataclasses
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import date, timedelta, tzinfo
+from datetime import date, datetime, timedelta, tzinfo
 from itertools import islice
 from urllib.parse import urlencode
 
@@ -21,11 +21,12 @@ from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.locations import Attribution, Locations
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.service import AnalyticsService, Breakdown, Period, Series
-from urlshortener.analytics.time_series import Interval
+from urlshortener.analytics.time_series import Interval, start_of_day
 from urlshortener.errors import InvalidParameter, NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import chart
+from urlshortener.web.translation import local_time
 
 _DAY = timedelta(days=1)
 _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
@@ -159,11 +160,19 @@ class Clicks:
         return chart.line((self.graph.previous or [])[: len(self.graph.buckets)], self.scale)
 
     @property
-    def time_format(self) -> str:
-        """The format for the times of the graph."""
+    def _time_format(self) -> str:
         if self.bar_length == "day":
             return _DAY_PATTERN if self.period.start.year == self.last_day.year else _DAY_AND_YEAR_PATTERN
         return "HH:mm" if self.bar_length == "hour" else _MONTH_PATTERN
+
+    def label(self, at: datetime, reader_zone: tzinfo) -> str:
+        """Format a time for the graph. Hours are in the reader's time zone, and days in the one of the service."""
+        return local_time(at, reader_zone if self.bar_length == "hour" else self.zone, self._time_format)
+
+    def midnight_in(self, reader_zone: tzinfo) -> str:
+        """Return the time at which the last day begins for the reader. Empty if this is the reader's midnight too."""
+        start = start_of_day(self.last_day, self.zone).astimezone(reader_zone)
+        return "" if start == start_of_day(self.last_day, reader_zone) else f"{start:%H:%M}"
 
 
 class ClicksReader:
@@ -174,9 +183,9 @@ class ClicksReader:
         self._explainer = explainer
         self._locations = locations
 
-    @property
-    def today(self) -> date:
-        return self._analytics.today
+    def available_days(self, *, is_group: bool) -> tuple[date, date]:
+        """Return the first and the last day that a view can have. `is_group` is true for a LinkGroup."""
+        return self._analytics.first_single_day if is_group else self._analytics.first_day, self._analytics.today
 
     async def read(self, view: View, subject: str | LinkGroup) -> Clicks | None:
         """Return the clicks of an existing link, of a group or of ALL_LINKS. Return None while they cannot be read.

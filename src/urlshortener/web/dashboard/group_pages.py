@@ -122,7 +122,7 @@ class GroupPages:
             clicks=part,
             view=view,
             periods=_TAG_PERIODS if tag else PERIODS,
-            today=self._clicks.today,
+            days=self._clicks.available_days(is_group=tag is not None),
             tag=tag,
             total=total,
             max_links=MAX_LINKS,

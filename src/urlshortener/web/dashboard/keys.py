@@ -64,7 +64,7 @@ class KeyPages:
         return await render(
             "keys.html",
             form={"name": "", "end": "", "role": Role.EDITOR, **form},
-            errors=error_messages(error),
+            errors=error_messages(error, ("name", "role", "end")),
             secret=secret,
             keys=await self._keys.list(principal),
             roles=_ROLES,

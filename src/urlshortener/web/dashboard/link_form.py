@@ -1,7 +1,7 @@
 """Translates between the HTML forms for links and the values that `LinkService` accepts."""
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, tzinfo
 from typing import Any
 
@@ -15,6 +15,7 @@ from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
 from urlshortener.web.translation import translate
 
 _BEGINS_WITH_HOST = re.compile(r"[\w-]+(\.[\w-]+)+(:\d+)?([/?#]|$)")
+_COMMA = re.compile("[,\uff0c\u3001]")  # Japanese keyboards type the last two
 _LABELS = {
     "url": Message("The URL"),
     "code": Message("The code"),
@@ -97,17 +98,19 @@ def read_changes(form: Mapping[str, str]) -> Change:
     return Change(target=values.pop("url", UNCHANGED), **values)
 
 
-def error_messages(error: InvalidRequest | None) -> dict[str, str]:
-    """Return the error message, keyed by the invalid field. The key is empty if the field is unknown.
-
-    If the message begins with the API's name of the field, the name is replaced.
-    """
+def error_messages(error: InvalidRequest | None, fields: Collection[str]) -> dict[str, str]:
+    """Return the message of an error, keyed by the invalid field. The key is empty if the form has no such field."""
     if error is None:
         return {}
+    return {error.field if error.field and error.field in fields else "": error_message(error)}
+
+
+def error_message(error: InvalidRequest) -> str:
+    """Return the translated message. If it begins with the API's name of a field, the name is replaced."""
     field = error.field or ""
     text = translate(error.message, field=_LABELS.get(field, field))
     name, _, rest = text.partition(" ")
-    return {field: f"{_LABELS[name]} {rest}" if name in _LABELS else text}
+    return f"{_LABELS[name]} {rest}" if name in _LABELS else text
 
 
 def read_end(text: str, zone: tzinfo) -> datetime:
@@ -125,7 +128,7 @@ def with_scheme(text: str) -> str:
 
 
 def split_tags(text: str) -> Sequence[str]:
-    return [tag for tag in text.split(",") if tag.strip()]
+    return [tag for tag in _COMMA.split(text) if tag.strip()]
 
 
 def _format_time(at: datetime | None, zone: tzinfo) -> str:

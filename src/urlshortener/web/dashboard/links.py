@@ -86,11 +86,12 @@ class LinkPages:
     async def create(self, request: Request, principal: Principal) -> Response:
         """Create a link. After an error, show the form again with everything that was typed.
 
-        If the form has the field `fill`, create no link, but copy the campaign parameters from its value into the form.
+        If the form has the field `fill`, create no link, but replace the form's campaign parameters with its value.
         """
         form = await read_form(request)
         if "fill" in form:
-            return await self._list_page(request, principal, {**form, **dict(parse_qsl(form["fill"]))})
+            campaign = dict.fromkeys(PARAMETERS, "") | dict(parse_qsl(form["fill"]))
+            return await self._list_page(request, principal, form | campaign)
         try:
             request.app.state.limits.count_new_links(request.scope, principal)
             own_hosts = self._public_url.own_hosts(request.scope)
@@ -196,7 +197,7 @@ class LinkPages:
         response = await render(
             "links.html",
             form={**dict.fromkeys(NEW_LINK_FIELDS, ""), **form},
-            errors=error_messages(error),
+            errors=error_messages(error, NEW_LINK_FIELDS),
             target=target_of(form),
             has_campaign=any(form.get(name) for name in PARAMETERS),
             parameters=PARAMETERS,
@@ -269,15 +270,16 @@ class LinkPages:
             self._links.history(principal, link.code, _MAX_CHANGES),
         )
         part = await render_clicks(
-            view, clicks, explanation, zone, target_changes=find_target_changes(history.changes, clicks)
+            view, clicks, explanation, zone, target_changes=find_target_changes(history.changes, clicks, zone)
         )
         if is_partial(request):
             return refresh(request, part)
+        fields = settings_form(link, zone)
         return await render(
             "link.html",
             link=link,
-            form={**dict.fromkeys(settings_form(link, zone), ""), **form},
-            errors=error_messages(error),
+            form={**dict.fromkeys(fields, ""), **form},
+            errors=error_messages(error, fields),
             is_saved="saved" in request.query_params,
             is_unreadable="unreadable" in request.query_params,
             clicks=part,
@@ -286,7 +288,7 @@ class LinkPages:
             describe=describe,
             view=view,
             periods=PERIODS,
-            today=self._analytics.today,
+            days=self._clicks.available_days(is_group=False),
             all_links=ListView(),
             domain=_domain(link.target),
             forward_query=FORWARD_QUERY_LABELS,

@@ -73,7 +73,7 @@ class PeoplePages:
         return await render(
             "people.html",
             form={"email": "", "role": Role.EDITOR, **form},
-            errors=error_messages(error),
+            errors=error_messages(error, ("email", "role")),
             link=link,
             invited=invited,
             saved=saved,

@@ -45,7 +45,16 @@ _TYPES = {
     "style.css": "text/css",
     "icon.svg": "image/svg+xml",
 }
-_FILES = {name: resources.files(__package__).joinpath("static", name).read_bytes() for name in _TYPES}
+_COMMENTS = {"script.js": rb"(?m)^ *// .*\n", "style.css": rb" ?/\*.*?\*/"}
+
+
+def _read_static_file(name: str) -> bytes:
+    """Read a file without its comments, which would add to the size of a first visit."""
+    content = resources.files(__package__).joinpath("static", name).read_bytes()
+    return re.sub(_COMMENTS[name], b"", content) if name in _COMMENTS else content
+
+
+_FILES = {name: _read_static_file(name) for name in _TYPES}
 
 
 def static_route() -> Route:
@@ -177,6 +186,8 @@ def link_url(code: str) -> str:
 
 def tag_url(tag: str) -> str:
     """The page with the clicks on the links with this tag."""
+    if tag in (".", ".."):  # browsers would remove these from the path; the page ignores the space
+        tag += " "
     return f"{TAGS}/{quote(tag, safe='')}"
 
 

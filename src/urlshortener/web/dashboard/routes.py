@@ -66,7 +66,7 @@ def dashboard_routes(
     clicks = ClicksReader(analytics, explainer, locations)
     pages = LinkPages(links, analytics, clicks, public_url, now)
     groups = GroupPages(links, clicks)
-    changes = ChangePages(links, public_url, pages.show_failed_change)
+    changes = ChangePages(links, public_url, pages.show_failed_change, now)
     imports = ImportPages(links, public_url)
     keys = KeyPages(api_keys, public_url, now)
     people_pages = PeoplePages(people, public_url)
@@ -86,7 +86,6 @@ def dashboard_routes(
         sign_in.protect(QR_CODES, pages.show_qr_codes),
         sign_in.protect("/ui/change", changes.show_list),
         sign_in.protect("/ui/change", changes.change, "POST", Role.EDITOR),
-        sign_in.protect("/ui/restore", changes.restore, "POST", Role.EDITOR),
         sign_in.protect("/ui/erase", changes.erase, "POST", Role.EDITOR),
         sign_in.protect(LIVE, live.show, during_outage=live.show_systems),
         sign_in.protect(KEYS, keys.show, role=Role.ADMIN),

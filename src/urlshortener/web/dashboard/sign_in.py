@@ -181,7 +181,7 @@ class SignIn:
         if email is None:
             return await self._form_page(HOME, _INVALID_INVITATION, 410)
         return await render(
-            "invitation.html", email=email, min_length=MIN_PASSWORD_LENGTH, errors=error_messages(error)
+            "invitation.html", email=email, min_length=MIN_PASSWORD_LENGTH, errors=error_messages(error, ["password"])
         )
 
     async def _use_link(self, request: Request) -> Response:
@@ -247,13 +247,11 @@ def _user_agent(request: Request) -> str:
 
 
 def _to_sign_in(request: Request) -> Response:
-    if is_partial(request):
-        # A redirect could discard unsaved text in the other parts of the page.
-        raise Unauthorized(Message("You are signed out. Reload the page to sign in again."))
+    """Redirect to the sign-in page. Raises Unauthorized instead if leaving the page could discard typed text."""
+    if is_partial(request) or request.method == "POST":
+        raise Unauthorized(Message("You are signed out. Sign in again in another tab, and then continue here."))
     page = request.url.path + (f"?{request.url.query}" if request.url.query else "")
-    if request.method != "GET" or page == HOME:
-        return redirect(PATH)
-    return redirect(f"{PATH}?{urlencode({'next': page})}")
+    return redirect(PATH if page == HOME else f"{PATH}?{urlencode({'next': page})}")
 
 
 def _page_after(requested: str | None) -> str:

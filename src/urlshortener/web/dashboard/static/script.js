@@ -49,8 +49,40 @@ function selectPage(isSelected) {
   for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) box.checked = isSelected;
 }
 
-document.addEventListener("change", (event) => {
-  if ("selectAll" in event.target.dataset) selectPage(event.target.checked);
+// The boxes for all links are only checked while every link on the page is.
+document.addEventListener("change", ({ target }) => {
+  if (!target.matches("#links [type=checkbox]")) return;
+  if ("selectAll" in target.dataset || target.name === "all" && target.checked) selectPage(target.checked);
+  if (target.checked || target.name === "all") return;
+  for (const box of document.querySelectorAll("#selected [type=checkbox]")) box.checked = false;
+});
+
+// The form for the selected links has many buttons. Enter presses the one after the field.
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "Enter" || event.isComposing || !event.target.matches("#selected span > input")) return;
+  event.target.parentElement.querySelector("button").click();
+});
+
+// Keep unsaved input if a link only changes the view of the same page, for example the period of its graph.
+const KEPT_FORMS = ":is(.settings, .shorten)";
+const editedFields = new WeakSet();
+let unsavedFields = [];
+
+document.addEventListener("input", (event) => editedFields.add(event.target));
+
+document.addEventListener("htmx:beforeSwap", ({ detail }) => {
+  const isSamePage = detail.boosted && detail.requestConfig.elt.pathname === location.pathname;
+  unsavedFields = isSamePage ? [...document.querySelectorAll(`${KEPT_FORMS} [name]`)].filter((field) => editedFields.has(field)) : [];
+});
+
+document.addEventListener("htmx:afterSwap", () => {
+  for (const { name, value, checked } of unsavedFields.splice(0)) {
+    const field = document.querySelector(`${KEPT_FORMS} [name=${name}]`);
+    if (!field) continue;
+    Object.assign(field, { value, checked });
+    field.closest("details")?.setAttribute("open", "");
+    field.dispatchEvent(new Event("input", { bubbles: true }));
+  }
 });
 
 // Unlike hx-confirm, this also works before htmx has processed a new page.
@@ -200,7 +232,7 @@ document.addEventListener("submit", (event) => {
   if ("download" in (event.submitter?.dataset ?? {})) event.stopImmediatePropagation();
 }, true);
 
-// Show where the new link will lead. The service builds the same URL, see campaigns.py.
+// Show where the new link will lead. The service builds the same URL, see utm_parameters.py.
 function showTarget(form) {
   const output = form.querySelector("[data-target]");
   const added = [...form.querySelectorAll(".campaign input")].filter((field) => field.value.trim());
