@@ -19,15 +19,15 @@ from tests.end_to_end.systems import migrate
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
 from urlshortener.analytics.sqlite.schema import open_file
-from urlshortener.links.selection import MIN_SEARCH_LENGTH
+from urlshortener.links.selection import DELETED, MIN_SEARCH_LENGTH, SORTS, STATES
 
 TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
     "A quarter of the links have clicks, and there are 256 tags with about 240 links each. The newest links and those "
     "with the requested tags were followed on 50 past days. In the first view of such a tag, a browser requests the "
     "clicks after the page; without scripts, the page waits for them. Their sums then stay in memory. "
-    "`Different searches` are parts of the code, tags or target of random links. Each of the other rows "
-    "repeats one request. "
+    "`Different searches` are parts of the code, tags or target of random links. `Different views` combine such a "
+    "search, the tag of a random link, a state and an order at random. Each of the other rows repeats one request. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
     "a second. With SQLite, one process on one core does everything. With PostgreSQL, analytics-service serves the "
     "pages from another core than that of the redirects."
@@ -100,6 +100,7 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
         _measure(run, f"{database}, API", api, {name: f"/api/v1/urls?{q}" for name, q in queries.items()}, limit)
     _measure_searches(run, database, api, count)
     _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)
+    _measure_views(run, database, api, pages, count)
     _measure_first_views(run, database, pages)
 
 
@@ -119,6 +120,28 @@ def _part_of(link: Mapping[str, Any], dice: random.Random) -> str:
     length = dice.randint(MIN_SEARCH_LENGTH, min(len(field), 20))
     start = dice.randint(0, len(field) - length)
     return field[start : start + length]
+
+
+def _measure_views(run: Run, database: str, api: Service, pages: Service, count: int) -> None:
+    dice = random.Random(2)
+    codes = [traffic.code_of(dice.randint(1, count)) for _ in range(run.scaled(_SEARCHES) + 1)]
+    with signed_in(api.urls[0]) as client:
+        views = [_view_for(client.get(f"/api/v1/urls/{code}").json(), dice) for code in codes]
+    with signed_in(pages.urls[0]) as client:
+        time = p95_ms(client, [f"/ui?{urlencode(view)}" for view in views])
+    goal = Goal(_FAST_MS, less_is_better=True)
+    run.figure(f"{database}, page: different views", "ms, p95", [time], goal=goal, scales=False)
+
+
+def _view_for(link: Mapping[str, Any], dice: random.Random) -> Mapping[str, str]:
+    """Return the parameters of a random list. Each parameter is present in half of the lists, if it has a value."""
+    parameters = {
+        "q": _part_of(link, dice),
+        "tag": next(iter(link["tags"]), ""),
+        "state": dice.choice([*STATES, DELETED]),
+        "sort": dice.choice(SORTS),
+    }
+    return {name: value for name, value in parameters.items() if value and dice.random() < 0.5}
 
 
 def _measure_first_views(run: Run, database: str, service: Service) -> None:
