@@ -190,11 +190,10 @@ class FakeLinkRepository:
         raise NotImplementedError
 
     async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
-        raise NotImplementedError
-
-    async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:
-        await self._called("find_tagged")
-        return [link.code for link in self.primary.values() if tag in link.tags and not link.is_deleted][:limit]
+        """Only filters by tag."""
+        await self._called("find_codes")
+        tagged = [link for link in self.primary.values() if selection.tag in link.tags]
+        return [link.code for link in tagged if not link.is_deleted][:limit]
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         raise NotImplementedError

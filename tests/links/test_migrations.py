@@ -207,7 +207,11 @@ async def test_existing_links_are_found_by_their_tags(empty_database: EmptyDatab
     await empty_database.do(create)
     await empty_database.migrate()
     async with opened(SqlLinkRepository(empty_database.connect())) as store:
-        assert [await store.find_tagged(tag, 10) for tag in ("sale", '7" größe', "sal")] == [["cat"], ["cat"], []]
+        assert [await store.find_codes(LinkFilter(tag=tag), 10) for tag in ("sale", '7" größe', "sal")] == [
+            ["cat"],
+            ["cat"],
+            [],
+        ]
 
 
 async def test_a_migration_fails_if_the_database_is_unreachable() -> None:
@@ -242,3 +246,20 @@ async def test_a_migration_that_waits_for_a_table_does_not_block_other_reads(req
         assert (await migrating).after == NEWEST
     finally:
         await database.close()
+
+
+async def test_a_locked_table_is_retried_even_after_a_long_migration(monkeypatch: pytest.MonkeyPatch) -> None:
+    attempts = iter(["long", "locked", "last"])
+
+    async def attempt(_: object) -> MigrationOutcome:
+        kind = next(attempts)
+        if kind == "locked":
+            raise postgresql._Retry("table locked")
+        if kind == "long":
+            await asyncio.sleep(1.1)
+        return MigrationOutcome("0001", NEWEST if kind == "last" else "0002")
+
+    monkeypatch.setattr(postgresql._Pool, "migrate", attempt)
+    monkeypatch.setattr(postgresql, "MIGRATE_SECONDS", 1)
+    monkeypatch.setattr(postgresql, "MIGRATE_PAUSE_SECONDS", 0)
+    assert (await postgresql.migrate(Servers((("127.0.0.1", 1),), "user", "", "links"))).after == NEWEST

@@ -248,7 +248,7 @@ async def test_a_search_is_not_repeated_for_each_link_right_after_an_import(
     database = RecordingDatabase(made := await migrated_database("postgresql", request, tmp_path))
     async with opened(SqlLinkRepository(made)) as store:
         await store.add_many([draft(f"code{number}", tags=("summer",)) for number in range(100)])
-        assert len(await SqlLinkRepository(database).find_tagged("summer", 5_000)) == 100
+        assert len(await SqlLinkRepository(database).find_codes(LinkFilter(tag="summer"), 5_000)) == 100
         assert "Nested Loop" not in await database.plan()
 
 

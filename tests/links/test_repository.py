@@ -498,7 +498,7 @@ async def test_every_link_of_a_filter_is_changed_once_even_if_it_no_longer_match
         changed += page.links
     assert sorted(link.code for link in changed) == [f"code-{number}" for number in range(9)]
     assert {(link.tags, link.version) for link in changed} == {(("new",), 2)}
-    assert await store.find_tagged("old", 10) == ["later"]
+    assert await store.find_codes(LinkFilter(tag="old"), 10) == ["later"]
 
 
 async def test_a_link_that_stops_matching_before_it_is_changed_is_left_out(
@@ -545,7 +545,7 @@ async def test_tags_are_counted(store: SqlLinkRepository) -> None:
     assert counts[:2] == [("a", 3), ("b", 2)]
     assert sorted(counts[2:]) == [('ends with "a', 1), ("größe", 1), ('quoted "c"', 1)]
     assert [tag.name for tag in await store.tags(1)] == ["a"]
-    assert sorted(await store.find_tagged("a", 10)) == ["code-0", "code-1", "code-2"]
+    assert sorted(await store.find_codes(LinkFilter(tag="a"), 10)) == ["code-0", "code-1", "code-2"]
 
 
 @pytest.mark.parametrize("code", ["", "a\0b", "\ud800", "x" * 70, "a b", "ö"])

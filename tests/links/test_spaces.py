@@ -56,12 +56,12 @@ async def test_a_link_is_only_changed_in_its_own_space(store: SqlLinkRepository)
         everything = LinkFilter(space=space)
         assert not (await store.change_page(10, None, everything, BulkChange(delete=True), NOW)).links
         assert await store.history("cat", 10, space=space) is None
-        assert await store.find_tagged("pets", 10, space=space) == []
+        assert await store.find_codes(LinkFilter(tag="pets", space=space), 10) == []
         assert await store.tags(10, space=space) == []
         assert await store.count(everything) == 0
     assert await only(store, "cat") == cat
     assert await store.tags(10, space="team") == [TagCount("pets", 1)]
-    assert await store.find_tagged("pets", 10, space="team") == ["cat"]
+    assert await store.find_codes(LinkFilter(tag="pets", space="team"), 10) == ["cat"]
     assert await store.history("cat", 10, space="team")
     assert await store.change("cat", Change(title="Cat"), NOW, space="team")
     assert await store.delete("cat", NOW, space="team")

@@ -6,6 +6,7 @@ A filter consists of its terms (a text, a tag and a domain) and the rest, such a
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from typing import NamedTuple
 
 from urlshortener.database.base import Rows
 from urlshortener.links.sql_selection import FilterConditions, Term
@@ -16,6 +17,14 @@ RARE = 0.02  # reading up to this share of all links is fast
 _MIN_SHARE_FOR_SCAN = 0.6  # if this share of links has a term, checking every link is faster than a lookup
 _MAX_MISSING = 5  # if the newest links in the sample lack more matches than this, it is probably not by chance
 _RECENT = 10  # the tenth newest link in the sample marks the start of the recent links
+
+
+class _SampledLink(NamedTuple):
+    matches: bool
+    matches_rest: bool
+    has_tag: bool
+    text: str
+    created_at: datetime
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,19 +41,20 @@ class FilterSample:
     @classmethod
     def from_rows(cls, conditions: FilterConditions, rows: Rows) -> "FilterSample":
         """`rows` is the result of `conditions.sample_statement(SAMPLE_SIZE)`."""
-        texts, spellings = TextSample((row.text for row in rows), SAMPLE_SIZE), conditions.spellings
+        sampled = [_SampledLink._make(row) for row in rows]  # reading the fields of SQLAlchemy's rows is slow
+        texts, spellings = TextSample((link.text for link in sampled), SAMPLE_SIZE), conditions.spellings
         parts = {text: texts.parts_to_look_up(text) for term in spellings for text in spellings[term]}
         term_shares = {term: max(texts.share_found(*parts[text]) for text in spellings[term]) for term in spellings}
         if "tag" in term_shares:
-            term_shares["tag"] = sum(row.has_tag for row in rows) / SAMPLE_SIZE
+            term_shares["tag"] = sum(link.has_tag for link in sampled) / SAMPLE_SIZE
         until = conditions.until
-        listed = (row for row in rows if row.matches_rest and (until is None or row.created_at < until))
+        listed = (link for link in sampled if link.matches_rest and (until is None or link.created_at < until))
         return cls(
             replace(conditions, parts=parts),
-            matching_share=sum(row.matches for row in rows) / SAMPLE_SIZE,
-            rest_share=sum(row.matches_rest for row in rows) / SAMPLE_SIZE,
+            matching_share=sum(link.matches for link in sampled) / SAMPLE_SIZE,
+            rest_share=sum(link.matches_rest for link in sampled) / SAMPLE_SIZE,
             term_shares=term_shares,
-            timeline=sorted(((row.created_at, row.matches) for row in listed), reverse=True),
+            timeline=sorted(((link.created_at, link.matches) for link in listed), reverse=True),
         )
 
     @property

@@ -148,10 +148,6 @@ class LinkRepository(Protocol):
         """Count the links that `find_created` would return without a limit."""
         ...
 
-    async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:
-        """Return the codes of at most `limit` links with a tag, in any order."""
-        ...
-
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         """Return at most `limit` tags that links have, the most used tags first."""
         ...

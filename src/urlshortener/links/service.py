@@ -319,7 +319,7 @@ class LinkService:
 
     async def _has_tag(self, space: str, tag: str) -> bool:
         is_created = tag in await self._repository.created_tags(space=space)
-        return is_created or bool(await self._repository.find_tagged(tag, 1, space=space))
+        return is_created or bool(await self._repository.find_codes(LinkFilter(tag=tag, space=space), 1))
 
     async def delete_tag(self, principal: Principal, tag: str) -> None:
         """Delete a tag, and remove it from all links. Raises InvalidBody, or Incomplete like `rename_tag`."""

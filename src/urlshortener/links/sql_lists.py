@@ -134,12 +134,6 @@ class SqlLinkLists:
         query = ListQuery([links.c.code], self._conditions(selection), limit, is_sorted=False)
         return [row[0] for row in await self._list(query)]
 
-    async def find_tagged(self, tag: str, limit: int, space: str) -> Sequence[str]:
-        conditions = self._conditions(LinkFilter(tag=tag, space=space))
-        # If many links have the tag, a search in the newest links is faster.
-        newest = await self._read_codes(conditions.among_newest(limit), limit)
-        return newest or await self._read_codes(conditions.all(), limit)
-
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
         if limit is None:
@@ -179,9 +173,6 @@ class SqlLinkLists:
     async def _count(self, conditions: Conditions, limit: int | None = None) -> int:
         ((count,),) = await self._read(count_statement(conditions, limit))
         return int(count)
-
-    async def _read_codes(self, conditions: Conditions, limit: int) -> Sequence[str]:
-        return [code for (code,) in await self._read(select(links.c.code).where(*conditions).limit(limit))]
 
     async def _read(self, statement: Executable, *, is_fast: bool = False) -> Rows:
         read = self._database.read if is_fast else self._database.read_slowly

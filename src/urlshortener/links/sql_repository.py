@@ -389,9 +389,6 @@ class SqlLinkRepository:
         ((count,),) = await self._database.read_slowly(partial(fetch_all, statement=statement))
         return int(count)
 
-    async def find_tagged(self, tag: str, limit: int, *, space: str = "") -> Sequence[str]:
-        return await self._lists.find_tagged(tag, limit, space)
-
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         statement = tag_counts_statement(self._database, limit, space)
         rows = await self._database.read_slowly(partial(fetch_all, statement=statement))

@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import lru_cache
 from itertools import product
 from typing import Any, Literal
 from uuid import UUID
@@ -20,7 +21,7 @@ from urlshortener.database.schema import (
     links,
     without_index,
 )
-from urlshortener.database.search import SearchScope
+from urlshortener.database.search import LinkSearch, SearchScope
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
 from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter
@@ -40,6 +41,7 @@ _TERMS: Sequence[Term] = ("text", "tag", "domain")
 _TAGS = type_coerce(links.c.tags, Text)
 _HAS_SHORT_TARGET = func.length(links.c.target) <= SEARCHED_LENGTH
 _SAMPLED = links.alias("sampled")
+_CACHED_CONDITIONS = 8  # a list and its total need the same conditions in several statements, and building them is slow
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,9 +63,8 @@ class FilterConditions:
     @property
     def spellings(self) -> Mapping[Term, Sequence[str]]:
         """For each term, the ways in which it can appear in the searched text of a link."""
-        text = self.selection.text
         spellings = {
-            "text": list(dict.fromkeys([text, _as_in_tag(text), *escaped_spellings(text)])),
+            "text": _spellings_of(self.selection.text),
             "tag": [_as_json(self.selection.tag or "")],
             "domain": [f"{before}{self.selection.domain}" for before in "/."],
         }
@@ -148,13 +149,8 @@ class FilterConditions:
         return self.database.search.look_up_texts(alternatives, scope)
 
     def _confirm(self, term: Term) -> ColumnElement[bool]:
-        """Like `_check`, but faster if most links have the term: it first checks single columns."""
-        if term != "text":
-            return self._check(term)
-        text = self.selection.text
-        is_in_target = and_(links.c.target.contains(text, autoescape=True), _HAS_SHORT_TARGET)
-        is_in_column = (column.contains(text, autoescape=True) for column in (_TAGS, links.c.title))
-        return without_index(or_(*is_in_column, is_in_target, self._check(term)))
+        """Like `_check`, but faster if most links have the term."""
+        return _confirm_text(self.database.search, self.selection.text) if term == "text" else self._check(term)
 
     def _check(self, term: Term) -> ColumnElement[bool]:
         """Return the condition for a term that checks each link."""
@@ -162,7 +158,7 @@ class FilterConditions:
         if term == "tag":
             return _has_tag(value)
         if term == "text":
-            return or_(*map(self.database.search.contains, self.spellings["text"]))
+            return _has_text(self.database.search, value)
         return without_index(_leads_to(value))
 
     def _state(self) -> Conditions:
@@ -203,11 +199,29 @@ def count_statement(conditions: Conditions, limit: int | None) -> Select[Any]:
     return select(func.count()).select_from(matches.subquery())
 
 
+def _spellings_of(text: str) -> Sequence[str]:
+    return list(dict.fromkeys([text, _as_in_tag(text), *escaped_spellings(text)]))
+
+
+@lru_cache(_CACHED_CONDITIONS)
+def _has_text(search: LinkSearch, text: str) -> ColumnElement[bool]:
+    return or_(*map(search.contains, _spellings_of(text)))
+
+
+@lru_cache(_CACHED_CONDITIONS)
+def _confirm_text(search: LinkSearch, text: str) -> ColumnElement[bool]:
+    """Like `_has_text`, but first check single columns."""
+    is_in_target = and_(links.c.target.contains(text, autoescape=True), _HAS_SHORT_TARGET)
+    is_in_column = (column.contains(text, autoescape=True) for column in (_TAGS, links.c.title))
+    return without_index(or_(*is_in_column, is_in_target, _has_text(search, text)))
+
+
 def _as_in_tag(text: str) -> str:
     """Return a text as it is stored in a tag. Tags are stored as JSON, which escapes some characters."""
     return _as_json(text)[1:-1]
 
 
+@lru_cache(_CACHED_CONDITIONS)
 def _has_tag(tag: str) -> ColumnElement[bool]:
     """Like `LinkSearch.look_up_tag`, but check each row. Searching the JSON text is faster than parsing it."""
     # Match the preceding `[` or `,` too, so that an escaped quotation mark inside another tag does not match.
@@ -218,6 +232,7 @@ def _as_json(text: str) -> str:
     return msgspec.json.encode(text).decode()
 
 
+@lru_cache(_CACHED_CONDITIONS)
 def _leads_to(domain: str) -> ColumnElement[bool]:
     """Return the condition that a link leads to a domain, now or after it expires."""
     pattern = rf"^[^:]+://([^/]+\.)?{re.escape(domain)}\.?[:/]"

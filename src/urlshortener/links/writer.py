@@ -152,7 +152,7 @@ class LinkWriter:
 
         async def attempt() -> int:
             nonlocal changed
-            while codes := await self._store.find_tagged(tag, MAX_TAGGED_LINKS, space=space):
+            while codes := await self._store.find_codes(LinkFilter(tag=tag, space=space), MAX_TAGGED_LINKS):
                 for start in range(0, len(codes), MAX_CHANGED_LINKS):
                     if clock() > stops_at:
                         raise Incomplete(
