@@ -4,10 +4,10 @@ import time
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Browser, Dialog, Page, expect
 
 from tests.end_to_end.client import create_link
-from tests.end_to_end.systems import System
+from tests.end_to_end.systems import WITH_KEY, System
 from tests.end_to_end.test_dashboard import (
     LOOKS,
     click,
@@ -56,11 +56,42 @@ def test_unsaved_settings_are_kept_when_the_period_changes(chromium: Browser, sy
         page.goto(f"{pages_of(system)}/ui/links/{code}")
         page.get_by_label("Title").fill("Not saved yet")
         page.get_by_label("Enabled").uncheck()
+        change = {"url": "https://example.com/by-a-colleague"}
+        assert page.request.patch(f"{system.shortener}/api/v1/urls/{code}", data=change, headers=WITH_KEY).ok
         for name in ("7 days", "30 days"):
             page.get_by_role("link", name=name).click()
             expect(page.get_by_role("link", name=name)).to_have_attribute("aria-current", "true")
+        page.get_by_text("Other dates").click()
+        for field in page.locator(".dates input").all():
+            field.fill(field.get_attribute("max") or "")
+        page.get_by_role("button", name="Show", exact=True).click()
+        expect(page.locator(".periods [aria-current]")).to_have_count(0)
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Not saved yet disabled")
+        expect(page.get_by_label("Leads to")).to_have_value(change["url"])
+
+
+def test_the_browser_asks_before_unsaved_input_is_discarded(chromium: Browser, system: System) -> None:
+    code = create_link(system, note="Two\r\nlines")
+    questions: list[str] = []
+
+    def stay(dialog: Dialog) -> None:
+        questions.append(dialog.type)
+        dialog.dismiss()
+
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.on("dialog", stay)
+        for path, field in ((f"/ui/links/{code}", "#title"), ("/ui/import", "#table")):
+            page.goto(pages_of(system) + path)
+            page.locator(field).click()
+            page.keyboard.type("typed")
+            with page.expect_event("dialog"):
+                page.get_by_role("button", name="Deutsch").click(no_wait_after=True)
+            expect(page.locator(field)).to_have_value("typed")
+            page.locator(field).clear()
+        page.reload()
+    assert questions == ["beforeunload"] * 2
 
 
 @pytest.mark.parametrize("has_script", [True, False])

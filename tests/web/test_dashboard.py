@@ -91,9 +91,10 @@ async def test_a_form_without_a_session_is_not_redirected(visitor: httpx.AsyncCl
     assert "Sign in again in another tab" in text_of(response)
 
 
-async def test_tags_can_be_separated_by_japanese_commas(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", code="cat", tags="春、夏\uff0c秋")
-    assert (await settings_form(browser, "cat"))["tags"] == "夏, 春, 秋"
+async def test_an_error_uses_the_labels_of_both_times(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    page = await save(browser, "cat", starts_at="2031-01-01T00:00", expires_at="2030-01-01T00:00")
+    assert "The start must be before the end." in text_of(page)
 
 
 async def test_a_remembered_campaign_replaces_all_parameters(browser: httpx.AsyncClient) -> None:

@@ -35,8 +35,9 @@ async def test_the_list_shows_the_clicks_of_each_link(
     await stats.record([*events, access_event("cat", 3, clock.at, user_agent="curl/8.0")])
     await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 5, "8b": 1}})
     page = text_of(await browser.get("/ui"))
-    assert "7 in 30 days 3 by QR code 3 clicks Last click: Nov 23, 2026" in page
-    assert "3 in 7 days 3 by QR code" in text_of(await browser.get("/ui?period=7d"))
+    assert "3 by QR code" in page
+    assert "7 in 30 days 3 clicks Last click: Nov 23, 2026" in page
+    assert "3 in 7 days" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
     assert 'href="/ui/links/cat?why=1#why"' in (await browser.get("/ui")).text
     assert "dog Nov 23, 2026 example.com/ 0 clicks" in page
@@ -62,6 +63,7 @@ async def test_the_list_appears_without_clicks_if_analytics_is_slow_or_away(
 def test_a_sparkline_has_a_point_for_each_day() -> None:
     assert sparkline([0, 10, 5]) == "M-1 22V19L0 19L1 1L2 10H3V22z"
     assert sparkline([1]) == "M-1 22V15L0 15H1V22z", "few clicks stay low"
+    assert sparkline([0, 0, 0, 0, 10]) == "M-1 22V19L0 19L3 19L4 1H5V22z"
 
 
 @pytest.mark.parametrize(

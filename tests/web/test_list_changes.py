@@ -118,7 +118,7 @@ async def test_all_deleted_links_that_match_are_restored_in_steps(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await change(browser, action="delete", code=await found(browser))
-    await change(browser, "/ui/erase", code="cat0")
+    await change(browser, action="erase", code="cat0")
     monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 3)
     path = "/ui/change?state=deleted&tag=sale"
     question = await change(browser, path, action="restore", all="yes")
@@ -131,8 +131,9 @@ async def test_all_deleted_links_that_match_are_restored_in_steps(
 
 async def test_all_links_that_match_cannot_be_erased(browser: httpx.AsyncClient) -> None:
     await change(browser, action="delete", code="dog")
-    assert (await change(browser, "/ui/erase?state=deleted", code="dog", all="yes")).status_code == 422
-    assert 'aria-label="Restore dog"' in (await browser.get("/ui?state=deleted")).text
+    page = await change(browser, "/ui/change?state=deleted", action="erase", code="dog", all="yes")
+    assert "only be erased one page at a time" in text_of(page)
+    assert 'aria-label="Restore dog"' in page.text
 
 
 async def test_an_invalid_name_for_a_tag_is_shown_in_its_own_form(browser: httpx.AsyncClient) -> None:
@@ -233,7 +234,7 @@ async def test_a_deleted_link_can_be_found_and_restored_later(browser: httpx.Asy
 
 async def test_only_deleted_links_can_be_erased(browser: httpx.AsyncClient) -> None:
     await change(browser, action="delete", code=["cat1", "dog"])
-    erased = await change(browser, "/ui/erase?state=deleted", code=["dog", "cat2", "unknown", "\0"])
+    erased = await change(browser, "/ui/change?state=deleted", action="erase", code=["dog", "cat2", "unknown", "\0"])
     assert "Erased 1 link permanently." in await result_of(browser, erased)
     assert re.findall(r'"Restore (cat\d|dog)"', (await browser.get("/ui?state=deleted")).text) == ["cat1"]
     assert "Restored 0 links." in await result_of(browser, await change(browser, action="restore", code="dog"))

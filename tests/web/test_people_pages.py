@@ -60,6 +60,22 @@ async def test_the_page_confirms_a_changed_role(browser: httpx.AsyncClient) -> N
     assert "Saved." in text_of(page)
 
 
+async def test_a_new_password_does_not_bring_back_a_removed_person(browser: httpx.AsyncClient, people: People) -> None:
+    await people.invite(ADMIN, ANA, Role.VIEWER)
+    assert "who keeps the role Viewer" in text_of(await browser.post("/ui/people", data={"reset": ANA}))
+    [person] = await people.list(ADMIN)
+    await people.remove(ADMIN, person.id)
+    assert f"{ANA} has been removed." in text_of(await browser.post("/ui/people", data={"reset": ANA}))
+    assert await people.list(ADMIN) == []
+
+
+async def test_an_admin_who_gives_up_the_role_returns_to_the_list(visitor: httpx.AsyncClient, people: People) -> None:
+    await sign_in(visitor, people, Role.ADMIN)
+    [person] = await people.list(ADMIN)
+    changed = await visitor.post("/ui/people", data={"change": str(person.id), "role": "viewer"})
+    assert changed.headers["Location"] == "/ui"
+
+
 async def test_another_site_cannot_accept_an_invitation(visitor: httpx.AsyncClient, people: People) -> None:
     link = f"/ui/invitation/{await people.invite(ADMIN, ANA)}"
     response = await visitor.post(link, data={"password": PASSWORD}, headers={"Origin": "http://evil.example"})

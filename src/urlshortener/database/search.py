@@ -1,6 +1,6 @@
 """The interface for finding links by a text or a tag (docs/decisions/0019-finding-links.md)."""
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol
@@ -17,7 +17,7 @@ class SearchScope:
     newest: int | None = None  # if set, the lookup may stop after about this many matches, beginning with the newest
 
 
-class LinkSearch(Protocol):
+class LinkSearch(Hashable, Protocol):
     """Builds the SQL conditions for searches in one kind of database.
 
     The searched text of a link consists of its code, its title, its tags (as JSON) and the first 256 characters of its

@@ -26,7 +26,7 @@ class BulkChange:
     add_tags: tuple[str, ...] = ()
     remove_tags: tuple[str, ...] = ()
     delete: bool = False
-    restore: bool = False  # only this change applies to deleted links
+    restore: bool = False  # undoes a deletion; all other changes skip deleted links
     only_tagged: str | None = None  # links without this tag are not changed
 
     def affects(self, link: Link) -> bool:

@@ -108,7 +108,7 @@ class LinkRepository(Protocol):
     ) -> Sequence[Link]:
         """Change links in one transaction and notify every listener.
 
-        Return the changed links. Codes without a link are ignored, and so are deleted links, unless they are restored.
+        Return the changed links. Unknown codes are ignored. Only `change.restore` affects deleted links.
         """
         ...
 

@@ -36,7 +36,7 @@ _ACTIONS = {
     "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added the tag to %(links)s.")),
     "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed the tag from %(links)s.")),
     "rename_tag": (Message("Rename the tag of %(links)s to “%(tag)s”"), Message("Renamed the tag of %(links)s.")),
-    "delete_tag": (Message("Delete the tag of %(links)s"), Message("Deleted the tag of %(links)s.")),
+    "delete_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Deleted the tag of %(links)s.")),
     "set_end": (Message("Set the last day of %(links)s to %(end)s"), Message("Changed the last day of %(links)s.")),
     "remove_end": (Message("Remove the last day from %(links)s"), Message("Removed the last day from %(links)s.")),
     "set_expired_url": (
@@ -106,19 +106,6 @@ class ChangePages:
         """Return to the list, for example when the page of a change is reloaded."""
         return redirect(self._view(request).url())
 
-    async def erase(self, request: Request, principal: Principal) -> Response:
-        """Erase deleted links permanently. Links that somebody has restored in the meantime are kept."""
-        fields = await read_fields(request)
-        codes = tuple(text for name, text in fields if name == "code")
-        if "all" in dict(fields):
-            raise InvalidBody(Message("Links can only be erased one page at a time. Select them in the list."))
-        if not codes:
-            raise InvalidBody(Message("Select the links that you want to change."))
-        deleted = await self._links.list(principal, len(codes), selection=LinkFilter(state=DELETED, codes=codes))
-        for link in deleted.links:
-            await self._links.purge(principal, link.code)
-        return _finished(self._view(request), "erase", len(deleted.links))
-
     async def change(self, request: Request, principal: Principal) -> Response:
         """Change the selected links, or begin to change all links that match the filters."""
         fields = await read_fields(request)
@@ -142,6 +129,8 @@ class ChangePages:
             return redirect(view.url())
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
+        if form.get("action") == "erase":
+            return _finished(view, "erase", await self._erase(principal, codes))
         change = _read_change(form, view)
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
@@ -150,6 +139,15 @@ class ChangePages:
             return redirect(view.url_of(HOME, deleted=codes))
         return _finished(view, form["action"], count, codes)
 
+    async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
+        """Erase deleted links permanently, and return their number. Links that have been restored are kept."""
+        if not codes:
+            raise InvalidBody(Message("Links can only be erased one page at a time. Select them in the list."))
+        deleted = await self._links.list(principal, len(codes), None, LinkFilter(state=DELETED, codes=tuple(codes)))
+        for link in deleted.links:
+            await self._links.purge(principal, link.code)
+        return len(deleted.links)
+
     async def _change_all(
         self, principal: Principal, view: ListView, form: Mapping[str, str], change: BulkChange, own_hosts: OwnHosts
     ) -> Response:
@@ -157,8 +155,10 @@ class ChangePages:
         view = dataclasses.replace(view, after="")
         if form["action"] in _TAG_ACTIONS:  # these change the tag on all its links, not only on those that are shown
             view = ListView(tag=view.tag)
+        if form["action"] == "delete_tag":  # the form may contain a new name for the tag
+            form = {**form, "tag": view.tag}
         form = {"asked_at": self._now().isoformat(), **form}
-        selection = _confirmed_links(view, form)
+        selection = _without_new_links(view, form)
         after = parse_cursor(form["cursor"]) if "cursor" in form else None
         if after is None or "total" not in form:
             count = await self._links.count_changes(principal, selection, change, own_hosts)
@@ -206,10 +206,12 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
     return changes[action]
 
 
-def _confirmed_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
+def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
     """Return the filter of a view, without the links that were created after the user was asked to confirm."""
-    if form["action"] in _TAG_ACTIONS or view.selection == ALL:  # ALL remains empty, so that LinkService rejects it
+    if form["action"] in _TAG_ACTIONS:  # no link may keep the old tag
         return view.selection
+    if view.selection == ALL:  # LinkService rejects an empty filter, but would accept it with a time
+        return ALL
     try:
         end = datetime.fromisoformat(form["asked_at"]).astimezone(UTC) + timedelta.resolution
     except (ValueError, OverflowError):

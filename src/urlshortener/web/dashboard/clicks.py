@@ -169,8 +169,8 @@ class Clicks:
         """Format a time for the graph. Hours are in the reader's time zone, and days in the one of the service."""
         return local_time(at, reader_zone if self.bar_length == "hour" else self.zone, self._time_format)
 
-    def midnight_in(self, reader_zone: tzinfo) -> str:
-        """Return the time at which the last day begins for the reader. Empty if this is the reader's midnight too."""
+    def format_start_of_day(self, reader_zone: tzinfo) -> str:
+        """Return when a day begins in the reader's time zone, such as `09:00`. Empty if that is midnight."""
         start = start_of_day(self.last_day, self.zone).astimezone(reader_zone)
         return "" if start == start_of_day(self.last_day, reader_zone) else f"{start:%H:%M}"
 

@@ -61,5 +61,9 @@ def sparkline(counts: Sequence[int]) -> str:
     """
     top = max(_MIN_TOP, *counts)
     heights = [round(_HEIGHT - (_HEIGHT - 2) * count / top - 1) for count in counts]
-    line = "".join(f"L{position} {height}" for position, height in enumerate(heights))
+    line = "".join(
+        f"L{position} {height}"
+        for position, height in enumerate(heights)
+        if heights[position - 1 : position + 2] != [height] * 3  # a horizontal line needs only its ends
+    )
     return f"M-1 {_HEIGHT + 2}V{heights[0]}{line}H{len(counts)}V{_HEIGHT + 2}z"

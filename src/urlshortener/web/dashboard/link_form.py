@@ -15,7 +15,7 @@ from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
 from urlshortener.web.translation import translate
 
 _BEGINS_WITH_HOST = re.compile(r"[\w-]+(\.[\w-]+)+(:\d+)?([/?#]|$)")
-_COMMA = re.compile("[,\uff0c\u3001]")  # Japanese keyboards type the last two
+_NAME_OF_TIME = re.compile(r"\b(starts_at|expires_at)(?=\.$)")
 _LABELS = {
     "url": Message("The URL"),
     "code": Message("The code"),
@@ -106,10 +106,11 @@ def error_messages(error: InvalidRequest | None, fields: Collection[str]) -> dic
 
 
 def error_message(error: InvalidRequest) -> str:
-    """Return the translated message. If it begins with the API's name of a field, the name is replaced."""
+    """Return the translated message. The API's names of fields are replaced with their labels."""
     field = error.field or ""
     text = translate(error.message, field=_LABELS.get(field, field))
     name, _, rest = text.partition(" ")
+    rest = _NAME_OF_TIME.sub(lambda time: _LABELS[time[0]].lower(), rest)
     return f"{_LABELS[name]} {rest}" if name in _LABELS else text
 
 
@@ -128,7 +129,7 @@ def with_scheme(text: str) -> str:
 
 
 def split_tags(text: str) -> Sequence[str]:
-    return [tag for tag in _COMMA.split(text) if tag.strip()]
+    return [tag for tag in text.split(",") if tag.strip()]
 
 
 def _format_time(at: datetime | None, zone: tzinfo) -> str:

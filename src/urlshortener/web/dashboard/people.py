@@ -6,10 +6,10 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.accounts.people import People
-from urlshortener.errors import InvalidRequest
+from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
-from urlshortener.web.dashboard import PEOPLE
+from urlshortener.web.dashboard import HOME, PEOPLE
 from urlshortener.web.dashboard.forms import parse_id, read_form
 from urlshortener.web.dashboard.labels import ROLE_NAMES
 from urlshortener.web.dashboard.link_form import error_messages
@@ -45,10 +45,13 @@ class PeoplePages:
         if "change" in form and role:
             person_id = parse_id(form["change"])
             await self._people.change_role(principal, person_id, role)
-            return redirect(f"{PEOPLE}?saved={person_id}")
+            me = await self._people.find(principal.name) or principal
+            return redirect(f"{PEOPLE}?saved={person_id}" if me.has(Role.ADMIN) else HOME)
         try:
-            email = form.get("email", "")
+            email = form.get("reset") or form.get("email", "")
             known = await self._people.find(email)  # a password reset does not change the role
+            if "reset" in form and not known:
+                raise InvalidBody(Message("%(name)s has been removed.", name=email))
             token = await self._people.invite(principal, email, role)
         except InvalidRequest as error:
             return await self._page(principal, form, error=error)

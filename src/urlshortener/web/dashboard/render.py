@@ -186,7 +186,7 @@ def link_url(code: str) -> str:
 
 def tag_url(tag: str) -> str:
     """The page with the clicks on the links with this tag."""
-    if tag in (".", ".."):  # browsers would remove these from the path; the page ignores the space
+    if tag in (".", ".."):  # browsers would resolve these as relative paths; `normalise_tag` removes the space
         tag += " "
     return f"{TAGS}/{quote(tag, safe='')}"
 

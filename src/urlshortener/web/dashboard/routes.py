@@ -86,7 +86,6 @@ def dashboard_routes(
         sign_in.protect(QR_CODES, pages.show_qr_codes),
         sign_in.protect("/ui/change", changes.show_list),
         sign_in.protect("/ui/change", changes.change, "POST", Role.EDITOR),
-        sign_in.protect("/ui/erase", changes.erase, "POST", Role.EDITOR),
         sign_in.protect(LIVE, live.show, during_outage=live.show_systems),
         sign_in.protect(KEYS, keys.show, role=Role.ADMIN),
         sign_in.protect(KEYS, keys.submit, "POST", Role.ADMIN),

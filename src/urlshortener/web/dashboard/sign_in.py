@@ -116,7 +116,9 @@ class SignIn:
     async def _show_form(self, request: Request) -> Response:
         return await self._form_page(request.query_params.get("next"))
 
-    async def _form_page(self, next_page: str | None, error: str = "", status: int = 200, email: str = "") -> Response:
+    async def _form_page(
+        self, next_page: str | None, error: str = "", status: int = 200, email: str = "", *, key_error: str = ""
+    ) -> Response:
         """The sign-in page. It asks for a password only if somebody may have one."""
         try:
             has_passwords = await self._people.has_passwords()
@@ -127,6 +129,7 @@ class SignIn:
             status=status,
             next=_page_after(next_page),
             error=error,
+            key_error=key_error,
             email=email,
             has_passwords=has_passwords,
         )
@@ -144,12 +147,10 @@ class SignIn:
             raise
         except Forbidden as refusal:
             return await self._form_page(form.get("next"), refusal.message, 403)
+        if token is None and "key" in form:
+            return await self._form_page(form.get("next"), key_error=Message("This is not the API key."))
         if token is None:
-            error = (
-                Message("This is not the API key.")
-                if "key" in form
-                else Message("The e-mail address or the password is wrong.")
-            )
+            error = Message("The e-mail address or the password is wrong.")
             return await self._form_page(form.get("next"), error, email=form.get("email", ""))
         limits.undo_sign_in(request.scope, email)
         return self._signed_in(request, token, _page_after(form.get("next")))
@@ -248,7 +249,9 @@ def _user_agent(request: Request) -> str:
 
 def _to_sign_in(request: Request) -> Response:
     """Redirect to the sign-in page. Raises Unauthorized instead if leaving the page could discard typed text."""
-    if is_partial(request) or request.method == "POST":
+    if request.method == "POST" and not is_scripted(request):  # reloading sends the form again
+        raise Unauthorized(Message("You are signed out. Sign in again in another tab, and then reload this page."))
+    if request.method == "POST" or is_partial(request):
         raise Unauthorized(Message("You are signed out. Sign in again in another tab, and then continue here."))
     page = request.url.path + (f"?{request.url.query}" if request.url.query else "")
     return redirect(PATH if page == HOME else f"{PATH}?{urlencode({'next': page})}")

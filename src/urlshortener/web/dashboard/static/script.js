@@ -49,7 +49,7 @@ function selectPage(isSelected) {
   for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) box.checked = isSelected;
 }
 
-// The boxes for all links are only checked while every link on the page is.
+// Checking a box for all links checks every link on the page. Unchecking a link unchecks these boxes.
 document.addEventListener("change", ({ target }) => {
   if (!target.matches("#links [type=checkbox]")) return;
   if ("selectAll" in target.dataset || target.name === "all" && target.checked) selectPage(target.checked);
@@ -57,32 +57,44 @@ document.addEventListener("change", ({ target }) => {
   for (const box of document.querySelectorAll("#selected [type=checkbox]")) box.checked = false;
 });
 
-// The form for the selected links has many buttons. Enter presses the one after the field.
+// The form for the selected links has many buttons. Enter in a text field presses the next one.
 document.addEventListener("keydown", (event) => {
-  if (event.key !== "Enter" || event.isComposing || !event.target.matches("#selected span > input")) return;
+  if (event.key !== "Enter" || event.isComposing || !event.target.matches("#selected span > input:not([type=date])")) return;
   event.target.parentElement.querySelector("button").click();
 });
 
-// Keep unsaved input if a link only changes the view of the same page, for example the period of its graph.
-const KEPT_FORMS = ":is(.settings, .shorten)";
-const editedFields = new WeakSet();
-let unsavedFields = [];
-
-document.addEventListener("input", (event) => editedFields.add(event.target));
+// Keep the input in these forms if the same page is loaded again, for example with another period for its graph.
+const KEPT_FORM = ".settings, .shorten";
+let previousForm;
 
 document.addEventListener("htmx:beforeSwap", ({ detail }) => {
-  const isSamePage = detail.boosted && detail.requestConfig.elt.pathname === location.pathname;
-  unsavedFields = isSamePage ? [...document.querySelectorAll(`${KEPT_FORMS} [name]`)].filter((field) => editedFields.has(field)) : [];
+  const form = document.querySelector(KEPT_FORM);
+  const isSamePage = detail.boosted && new URL(detail.xhr.responseURL).pathname === location.pathname;
+  previousForm = isSamePage && detail.requestConfig.elt !== form ? form : null;
 });
 
 document.addEventListener("htmx:afterSwap", () => {
-  for (const { name, value, checked } of unsavedFields.splice(0)) {
-    const field = document.querySelector(`${KEPT_FORMS} [name=${name}]`);
-    if (!field) continue;
-    Object.assign(field, { value, checked });
+  const form = previousForm && document.querySelector(KEPT_FORM);
+  if (!form) return;
+  for (const old of previousForm.querySelectorAll("[name]:not(button)")) {
+    const field = form.elements[old.name];
+    if (field.value === old.value && field.checked === old.checked) continue;
+    Object.assign(field, { value: old.value, checked: old.checked });
     field.closest("details")?.setAttribute("open", "");
-    field.dispatchEvent(new Event("input", { bubbles: true }));
   }
+  if (form.matches(".shorten")) showTarget(form);
+  previousForm = null;
+});
+
+// The form for a link contains each saved value in a hidden field, see link_form.py.
+function hasUnsavedSettings() {
+  const values = new FormData(document.querySelector(".settings") ?? undefined);
+  return [...values].some(([name, saved]) => name.startsWith("shown_") && (values.get(name.replace("shown_", "")) ?? "") !== saved);
+}
+
+// Ask before reloading or closing the page discards settings or an import.
+addEventListener("beforeunload", (event) => {
+  if (hasUnsavedSettings() || document.querySelector(".cells") || document.getElementById("table")?.value) event.preventDefault();
 });
 
 // Unlike hx-confirm, this also works before htmx has processed a new page.
@@ -129,7 +141,8 @@ document.addEventListener("htmx:afterSettle", (event) => {
 document.addEventListener("htmx:afterSettle", (event) => {
   if (!event.detail.boosted) return;
   const saved = document.getElementById("saved");
-  saved?.scrollIntoView({ block: "nearest" }); // after Enter in the first field, it may be outside the window
+  // After Enter in a field, the result may be outside the window.
+  (saved ?? document.querySelector(".settings .error"))?.scrollIntoView({ block: "nearest" });
   // A screen reader notices that htmx has replaced the page only if the focus moves.
   // With `autofocus`, it would move too early, and Orca would continue to read somewhere else.
   const first = document.querySelector("[data-read-first]");
