@@ -5,6 +5,7 @@ itself be late, so it also reports how late it sent the requests.
 """
 
 import gc
+import os
 import subprocess
 import sys
 import time
@@ -49,13 +50,17 @@ def run(
     connections: int = 64,
     on: Sequence[int] = (cores.LOAD,),
     spins: bool = True,
+    has_priority: bool = False,
 ) -> Waits:
     """Send requests from a separate process.
 
     With `spins`, it polls without pause. Otherwise it uses less CPU time, but sends requests up to 1 ms late.
+    With `has_priority`, other processes on its core cannot delay it. This is ignored unless the user is root.
     """
     arguments = [url, str(requests), str(per_second), str(seconds), str(connections), str(0 if spins else 0.001)]
     command = ["taskset", "-c", ",".join(map(str, on)), sys.executable, "-m", "bench.harness.open_loop", *arguments]
+    if has_priority and os.geteuid() == 0:
+        command = ["chrt", "--fifo", "1", *command]
     done = subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=seconds + _MAX_WAIT_SECONDS + 30)
     return msgspec.json.decode(done.stdout, type=Waits)
 

@@ -5,6 +5,7 @@ import threading
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import httpx
 
@@ -22,19 +23,19 @@ _LATENCIES = {"p50": "p50_ms", "p99": "p99_ms", "longest": "longest_ms"}
 
 def compare_redirects(run: Run, what: str, shortener: Service, pages: Service, paths: Sequence[str]) -> None:
     """Add the figures. The pages are viewed one after the other, in each language."""
-    url, seconds = shortener.urls[0], run.effort.seconds
+    seconds = run.effort.seconds
+    # The load generator shares its core with the client for the pages, whose work must not count as a delay.
+    redirect = partial(open_loop.run, shortener.urls[0], run.requests(), spins=False, has_priority=True)
     views = itertools.cycle(itertools.product(LANGUAGES, paths))
     waits: dict[bool, list[open_loop.Waits]] = {False: [], True: []}
     # This fills the cache. A higher rate would leave events to be counted during the measurement.
-    open_loop.run(url, run.requests(), per_second=2 * REDIRECTS_PER_SECOND, seconds=2 * seconds, spins=False)
+    redirect(per_second=2 * REDIRECTS_PER_SECOND, seconds=2 * seconds)
     with signed_in(pages.urls[0]) as client, ThreadPoolExecutor(1) as beside:
         for has_pages in run.alternate(one=False, other=True):
             ended = threading.Event()
             viewing = beside.submit(_view, client, views if has_pages else iter(()), ended)
             try:
-                waits[has_pages].append(
-                    open_loop.run(url, run.requests(), per_second=REDIRECTS_PER_SECOND, seconds=seconds, spins=False)
-                )
+                waits[has_pages].append(redirect(per_second=REDIRECTS_PER_SECOND, seconds=seconds))
             finally:
                 ended.set()
             viewing.result()
