@@ -66,6 +66,7 @@ def test_unsaved_settings_are_kept_when_the_period_changes(chromium: Browser, sy
             field.fill(field.get_attribute("max") or "")
         page.get_by_role("button", name="Show", exact=True).click()
         expect(page.locator(".periods [aria-current]")).to_have_count(0)
+        expect(page.get_by_label("Leads to")).to_have_value(change["url"])
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Not saved yet disabled")
         expect(page.get_by_label("Leads to")).to_have_value(change["url"])
@@ -86,12 +87,14 @@ def test_the_browser_asks_before_unsaved_input_is_discarded(chromium: Browser, s
             page.goto(pages_of(system) + path)
             page.locator(field).click()
             page.keyboard.type("typed")
-            with page.expect_event("dialog"):
-                page.get_by_role("button", name="Deutsch").click(no_wait_after=True)
-            expect(page.locator(field)).to_have_value("typed")
+            for way_out in (page.get_by_role("button", name="Deutsch"), page.get_by_role("link", name="All links")):
+                with page.expect_event("dialog"):
+                    way_out.click(no_wait_after=True)
+                expect(page.locator(field)).to_have_value("typed")
+                expect(page).to_have_url(pages_of(system) + path)
             page.locator(field).clear()
         page.reload()
-    assert questions == ["beforeunload"] * 2
+    assert questions == ["beforeunload", "confirm"] * 2
 
 
 @pytest.mark.parametrize("has_script", [True, False])

@@ -11,6 +11,7 @@ import pytest
 from urlshortener.errors import InvalidBody
 from urlshortener.links.link import ClickTotal, Link
 from urlshortener.links.service import NewLink
+from urlshortener.transfer.csv_reader import read_table
 from urlshortener.transfer.spreadsheet import EXPORTED_COLUMNS, format_rows, link_cells, read_links
 
 URL = "https://example.com/"
@@ -132,8 +133,8 @@ def test_names_of_other_url_shorteners_are_understood(name: str, field: str) -> 
         ("Link,title,Long URL\n", "Link, Long URL. Keep one of them."),
         (f"{URL},cat\n", "The first row must contain the names of the columns"),
         (f"cat;{URL}\n", "The first row must contain the names of the columns"),
-        (b"url\n\x81\n", "UTF-8, UTF-16 or Windows-1252"),
-        ("url,title\n".encode("utf-16")[:-1], "UTF-8, UTF-16 or Windows-1252"),
+        (b"url\n\x81\n", "not a CSV file in UTF-8"),
+        ("url,title\n".encode("utf-16")[:-1], "not a CSV file in UTF-8"),
         (f'url,title\n{URL},a\n{URL},"not closed\n{URL},b\n', "Row 3 cannot be read."),
         (f'url,title\n{URL},"a" b\n', "Row 2 cannot be read."),
     ],
@@ -207,3 +208,15 @@ def test_lines_above_the_names_of_the_columns_are_skipped(above: str, encoding: 
 
 def test_links_are_never_skipped_like_a_title() -> None:
     assert links_of(f"{URL}\nlink\n") == [NewLink(URL), NewLink("link")]
+
+
+@pytest.mark.parametrize(
+    ("title", "encoding"),
+    [
+        *((title, "cp932") for title in ("東京", "会社案内", "お知らせ", "春のセール", "①新商品 2027")),
+        *((title, "cp1252") for title in ("Müller", "étés", "Grüße", "It\u2019s new", "“I\u2019m here”", "5 €")),
+    ],
+)
+def test_japanese_and_western_files_from_excel_are_told_apart(title: str, encoding: str) -> None:
+    table = read_table(io.BytesIO(f"url,title\r\nhttps://example.com/,{title}\r\n".encode(encoding)))
+    assert [row.cells[1] for row in table.rows] == [title]

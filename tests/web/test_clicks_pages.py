@@ -47,6 +47,7 @@ async def test_hours_are_shown_in_the_time_zone_of_the_reader(campaign: httpx.As
     today = await campaign.get("/ui/clicks?period=today")
     assert re.findall('<th scope="row">([^<]+)</th>', today.text)[:2] == ["19:00", "20:00"]
     assert "Days begin at midnight (UTC). That is 19:00 in your time zone (America/New_York)." in text_of(today)
+    assert "2026-11-22 19:00," in (await campaign.get("/ui/clicks?period=today&csv=clicks")).text
     days = await campaign.get("/ui/clicks?period=7d")
     assert re.findall('<th scope="row">([^<]+)</th>', days.text)[6] == "Nov 23"
 

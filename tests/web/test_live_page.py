@@ -31,6 +31,10 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     assert "Redirects todayunknown Counted3" in page
     assert "The counts cannot be read at the moment. These are from" in page
     assert "Redisok" in page
+    monkeypatch.undo()
+    page = text_of(await browser.get("/ui/live"))
+    assert "the number of waiting clicks is unknown" in page
+    assert "No clicks had to wait" not in page
 
 
 async def test_only_the_systems_are_shown_while_sessions_cannot_be_checked(
@@ -44,7 +48,9 @@ async def test_only_the_systems_are_shown_while_sessions_cannot_be_checked(
     page = text_of(await browser.get("/ui/live"))
     assert "PostgreSQLunavailable Redisok" in page
     assert "Counted" not in page
-    assert (await browser.get("/ui")).status_code == 503
+    unavailable = await browser.post("/ui", headers={"Accept": "text/html"})
+    assert unavailable.status_code == 503
+    assert "Reload this page in a moment" in text_of(unavailable)
 
 
 @pytest.mark.parametrize("backend", ["sqlite", "postgresql"])

@@ -41,7 +41,7 @@ _TERMS: Sequence[Term] = ("text", "tag", "domain")
 _TAGS = type_coerce(links.c.tags, Text)
 _HAS_SHORT_TARGET = func.length(links.c.target) <= SEARCHED_LENGTH
 _SAMPLED = links.alias("sampled")
-_CACHED_CONDITIONS = 8  # a list and its total need the same conditions in several statements, and building them is slow
+_CACHE_SIZE = 8  # a list and its total need the same conditions in several statements, and building them is slow
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,7 +132,7 @@ class FilterConditions:
         if has_tag is not None:
             return [has_tag, rest]
         is_found = self._look_up_texts(terms, scope)
-        checks = [rest, *map(self._confirm, sorted(terms))]
+        checks = [rest, *map(self._recheck, sorted(terms))]
         if "domain" not in terms:
             return [is_found, *checks]
         conditions = [or_(is_found, _HAS_EXPIRED_URL), *checks]
@@ -148,9 +148,9 @@ class FilterConditions:
         alternatives = [[part for text in texts for part in self.parts.get(text, [text])] for texts in combinations]
         return self.database.search.look_up_texts(alternatives, scope)
 
-    def _confirm(self, term: Term) -> ColumnElement[bool]:
+    def _recheck(self, term: Term) -> ColumnElement[bool]:
         """Like `_check`, but faster if most links have the term."""
-        return _confirm_text(self.database.search, self.selection.text) if term == "text" else self._check(term)
+        return _recheck_text(self.database.search, self.selection.text) if term == "text" else self._check(term)
 
     def _check(self, term: Term) -> ColumnElement[bool]:
         """Return the condition for a term that checks each link."""
@@ -203,13 +203,13 @@ def _spellings_of(text: str) -> Sequence[str]:
     return list(dict.fromkeys([text, _as_in_tag(text), *escaped_spellings(text)]))
 
 
-@lru_cache(_CACHED_CONDITIONS)
+@lru_cache(_CACHE_SIZE)
 def _has_text(search: LinkSearch, text: str) -> ColumnElement[bool]:
     return or_(*map(search.contains, _spellings_of(text)))
 
 
-@lru_cache(_CACHED_CONDITIONS)
-def _confirm_text(search: LinkSearch, text: str) -> ColumnElement[bool]:
+@lru_cache(_CACHE_SIZE)
+def _recheck_text(search: LinkSearch, text: str) -> ColumnElement[bool]:
     """Like `_has_text`, but first check single columns."""
     is_in_target = and_(links.c.target.contains(text, autoescape=True), _HAS_SHORT_TARGET)
     is_in_column = (column.contains(text, autoescape=True) for column in (_TAGS, links.c.title))
@@ -221,7 +221,7 @@ def _as_in_tag(text: str) -> str:
     return _as_json(text)[1:-1]
 
 
-@lru_cache(_CACHED_CONDITIONS)
+@lru_cache(_CACHE_SIZE)
 def _has_tag(tag: str) -> ColumnElement[bool]:
     """Like `LinkSearch.look_up_tag`, but check each row. Searching the JSON text is faster than parsing it."""
     # Match the preceding `[` or `,` too, so that an escaped quotation mark inside another tag does not match.
@@ -232,7 +232,7 @@ def _as_json(text: str) -> str:
     return msgspec.json.encode(text).decode()
 
 
-@lru_cache(_CACHED_CONDITIONS)
+@lru_cache(_CACHE_SIZE)
 def _leads_to(domain: str) -> ColumnElement[bool]:
     """Return the condition that a link leads to a domain, now or after it expires."""
     pattern = rf"^[^:]+://([^/]+\.)?{re.escape(domain)}\.?[:/]"

@@ -7,6 +7,7 @@ import itertools
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import BinaryIO, TextIO
 
 from urlshortener.errors import InvalidBody
@@ -19,6 +20,8 @@ _CHUNK_BYTES = 1 << 20
 _SEPARATORS = ",;\t"
 _NO_SEPARATOR = "\x1f"  # not used in text, so that the cells of a single column may contain any separator
 _QUOTED = re.compile(r'"[^"]*"')
+# Kana and common kanji in Shift_JIS. In Windows-1252, their first bytes are mostly typographic punctuation.
+_TWO_JAPANESE_CHARACTERS = re.compile(rb"(?:[\x81-\x98][\x40-\xfc]){2}")
 _URL = re.compile(r"https?://", re.IGNORECASE)
 
 
@@ -44,7 +47,9 @@ def read_table(file: BinaryIO) -> Table:
 
     A file that is only a list of URLs does not need names.
     """
-    text = io.TextIOWrapper(file, _encoding(file), newline="")
+    encoding = _encoding(file)
+    file.seek(0)
+    text = io.TextIOWrapper(file, encoding, newline="")
     try:
         skipped = _skip_title(text)
         separator = _separator(text)
@@ -65,21 +70,29 @@ def read_table(file: BinaryIO) -> Table:
 
 
 def _encoding(file: BinaryIO) -> str:
-    """Return UTF-16 if the file has its byte order mark, UTF-8 if the file is valid UTF-8, or else Windows-1252."""
-    start = file.read(2)
-    file.seek(0)
-    if start in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE):
+    """Return UTF-16, UTF-8, or else what Excel uses: Shift_JIS if the text looks Japanese, or Windows-1252."""
+    if next(_chunks(file), b"").startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return "utf-16"
-    decoder = codecs.getincrementaldecoder("utf-8")()
+    if _is_valid(file, "utf-8"):
+        return "utf-8-sig"
+    return (
+        "cp932" if any(map(_TWO_JAPANESE_CHARACTERS.search, _chunks(file))) and _is_valid(file, "cp932") else "cp1252"
+    )
+
+
+def _is_valid(file: BinaryIO, encoding: str) -> bool:
     try:
-        while chunk := file.read(_CHUNK_BYTES):
-            decoder.decode(chunk)
-        decoder.decode(b"", final=True)
+        for _ in codecs.iterdecode(_chunks(file), encoding):
+            pass
     except UnicodeDecodeError:
-        return "cp1252"
-    finally:
-        file.seek(0)
-    return "utf-8-sig"
+        return False
+    return True
+
+
+def _chunks(file: BinaryIO) -> Iterator[bytes]:
+    """Read a file from its start."""
+    file.seek(0)
+    return iter(partial(file.read, _CHUNK_BYTES), b"")
 
 
 def _skip_title(text: TextIO) -> int:
@@ -131,4 +144,4 @@ def _rows(text: TextIO, separator: str, skipped: int) -> Iterator[TableRow]:
 
 
 def _not_text() -> InvalidBody:
-    return InvalidBody(Message("The file is not a CSV file in UTF-8, UTF-16 or Windows-1252."))
+    return InvalidBody(Message("The file is not a CSV file in UTF-8, UTF-16, Windows-1252 or Shift_JIS."))

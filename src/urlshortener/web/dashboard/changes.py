@@ -69,7 +69,7 @@ _PAGES = {"print": QR_CODES, "download": DOWNLOAD}
 
 @dataclass(frozen=True, slots=True)
 class FailedChange:
-    """The error of a form in the list, and what was typed. By default, there was no error."""
+    """The error of a form in the list, and what was typed. Without an error, all fields are empty."""
 
     message: str = ""  # for the form that changes the selected links
     codes: Sequence[str] = ()
@@ -210,7 +210,7 @@ def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
     """Return the filter of a view, without the links that were created after the user was asked to confirm."""
     if form["action"] in _TAG_ACTIONS:  # no link may keep the old tag
         return view.selection
-    if view.selection == ALL:  # LinkService rejects an empty filter, but would accept it with a time
+    if view.selection == ALL:  # adding a time would bypass the check for an empty filter
         return ALL
     try:
         end = datetime.fromisoformat(form["asked_at"]).astimezone(UTC) + timedelta.resolution

@@ -264,7 +264,9 @@ class ClicksReader:
         has_ended = period.end <= self._analytics.today
         return await self._analytics.value_series(subject, *view.value, period, before=before if has_ended else None)
 
-    async def download(self, view: View, subject: str | LinkGroup, name: str, content: str) -> Response:
+    async def download(
+        self, view: View, subject: str | LinkGroup, name: str, content: str, reader_zone: tzinfo
+    ) -> Response:
         """Return the graph (`clicks`) or the breakdown by a dimension as CSV. Raises NotFound for other content.
 
         The name of the file begins with `name`.
@@ -273,7 +275,7 @@ class ClicksReader:
         if clicks is None:
             raise Unavailable(Message("The counts cannot be read at the moment."))
         if content == "clicks":
-            rows = _graph_rows(clicks)
+            rows = _graph_rows(clicks, reader_zone)
         elif content in DIMENSIONS:
             counts = {**clicks.breakdown.clicks[content], "other": clicks.breakdown.other[content]}
             rows = [{content: value, "clicks": count} for value, count in counts.items() if count]
@@ -311,10 +313,11 @@ async def _nothing() -> None:
     """Used where a page has nothing to read."""
 
 
-def _graph_rows(clicks: Clicks) -> Sequence[dict[str, object]]:
+def _graph_rows(clicks: Clicks, reader_zone: tzinfo) -> Sequence[dict[str, object]]:
     time_format = "%Y-%m-%d" if clicks.interval == "day" else "%Y-%m-%d %H:%M"
+    zone = clicks.zone if clicks.interval == "day" else reader_zone  # as on the page
     rows: list[dict[str, object]] = [
-        {clicks.interval: at.astimezone(clicks.zone).strftime(time_format), "clicks": count}
+        {clicks.interval: at.astimezone(zone).strftime(time_format), "clicks": count}
         for at, count in clicks.series.buckets
     ]
     for row, count in zip(rows, clicks.series.previous or [], strict=False):

@@ -58,7 +58,7 @@ class GroupPages:
         """Show the clicks on all links."""
         view = View.read(ALL_CLICKS, request.query_params, _DEFAULT_PERIOD)
         if content := request.query_params.get("csv"):
-            return await self._clicks.download(view, ALL_LINKS, "all", content)
+            return await self._clicks.download(view, ALL_LINKS, "all", content, reader_zone(request))
         return await self._respond(request, view, await self._render_clicks(request, principal, view, ALL_LINKS))
 
     async def show_tag(self, request: Request, principal: Principal) -> Response:
@@ -74,7 +74,8 @@ class GroupPages:
             raise NotFound(Message("No link has this tag."))
         view = View.read(tag_url(tag), request.query_params, _DEFAULT_PERIOD, _TAG_PERIODS)
         if content := request.query_params.get("csv"):
-            return await self._clicks.download(view, await self._group(principal, tag, tagged), tag, content)
+            group = await self._group(principal, tag, tagged)
+            return await self._clicks.download(view, group, tag, content, reader_zone(request))
         is_first_view = view.period not in tagged.shown_periods
         tagged.shown_periods.add(view.period)
         if is_first_view and total > _MAX_LINKS_WITHOUT_DEFERRING and _can_defer(request, view):

@@ -122,7 +122,8 @@ class LinkPages:
         """Show the clicks and the settings of a link, or send its clicks as a CSV file."""
         link = await self._links.get(principal, request.path_params["code"])
         if content := request.query_params.get("csv"):
-            return await self._clicks.download(self._view(request, link), link.code, link.code, content)
+            view = self._view(request, link)
+            return await self._clicks.download(view, link.code, link.code, content, reader_zone(request))
         return await self._link_page(request, principal, link, settings_form(link, reader_zone(request)))
 
     async def update(self, request: Request, principal: Principal) -> Response:

@@ -56,6 +56,7 @@ class LivePage:
         self._read_at = float("-inf")
         self._counts: LiveCounts | None = None
         self._waiting = deque[tuple[float, int]]()
+        self._unknown_at = float("-inf")  # the last time at which the number of waiting clicks was unknown
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the page. In the browser, it updates itself every second while it is visible.
@@ -78,6 +79,7 @@ class LivePage:
             width=_SHOWN_SECONDS,
             height=HEIGHT,
             highest=highest,
+            is_incomplete=loop_time - self._unknown_at < _SHOWN_SECONDS,
             zone=reader_zone(request),
         )
 
@@ -97,7 +99,10 @@ class LivePage:
             counted, waiting = await self._explainer.count_today()
         except Unavailable:
             self._counts = self._counts and replace(self._counts, waiting=None, is_current=False)
+            self._unknown_at = loop_time
             return
+        if waiting is None:
+            self._unknown_at = loop_time
         self._counts = LiveCounts(self._now(), counted, waiting)
         self._waiting.append((loop_time, waiting or 0))
         while self._waiting[0][0] < loop_time - _SHOWN_SECONDS:

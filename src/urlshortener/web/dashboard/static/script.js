@@ -63,39 +63,46 @@ document.addEventListener("keydown", (event) => {
   event.target.parentElement.querySelector("button").click();
 });
 
-// Keep the input in these forms if the same page is loaded again, for example with another period for its graph.
-const KEPT_FORM = ".settings, .shorten";
-let previousForm;
+// ---- unsaved input
 
-document.addEventListener("htmx:beforeSwap", ({ detail }) => {
-  const form = document.querySelector(KEPT_FORM);
-  const isSamePage = detail.boosted && new URL(detail.xhr.responseURL).pathname === location.pathname;
-  previousForm = isSamePage && detail.requestConfig.elt !== form ? form : null;
+// The form for a link contains each saved value in a hidden field, see link_form.py. The form for a new link has none.
+const savedField = (field) => field.form.elements[`shown_${field.name}`];
+const textOf = (field) => (field.type === "checkbox" && !field.checked ? "" : field.value);
+
+function editedFields(form) {
+  const fields = [...document.querySelectorAll(`${form} [name]:not(button, [type=hidden])`)];
+  return fields.filter((field) => textOf(field) !== (savedField(field)?.value ?? ""));
+}
+
+const hasUnsavedInput = () => editedFields(".settings").length > 0
+  || Boolean(document.querySelector(".cells, form progress") || document.getElementById("table")?.value);
+
+addEventListener("beforeunload", (event) => {
+  if (hasUnsavedInput()) event.preventDefault();
+});
+
+// Keep the input if htmx loads the same page again, for example with another period. Ask before it loads another page.
+const KEPT_FORM = ":is(.settings, .shorten)";
+let keptFields = [];
+
+document.addEventListener("htmx:beforeSwap", (event) => {
+  const { boosted, requestConfig, shouldSwap, xhr } = event.detail;
+  if (!boosted || !shouldSwap || requestConfig.elt.matches(KEPT_FORM)) return;
+  if (new URL(xhr.responseURL).pathname === location.pathname) keptFields = editedFields(KEPT_FORM);
+  else if (requestConfig.verb === "get" && hasUnsavedInput() && !confirm(texts().discard)) event.preventDefault();
 });
 
 document.addEventListener("htmx:afterSwap", () => {
-  const form = previousForm && document.querySelector(KEPT_FORM);
-  if (!form) return;
-  for (const old of previousForm.querySelectorAll("[name]:not(button)")) {
-    const field = form.elements[old.name];
-    if (field.value === old.value && field.checked === old.checked) continue;
-    Object.assign(field, { value: old.value, checked: old.checked });
+  for (const { name, value, checked } of keptFields.splice(0)) {
+    const field = document.querySelector(`${KEPT_FORM} [name=${name}]`);
+    if (!field) continue;
+    Object.assign(field, { value, checked });
     field.closest("details")?.setAttribute("open", "");
+    field.dispatchEvent(new Event("input", { bubbles: true }));
   }
-  if (form.matches(".shorten")) showTarget(form);
-  previousForm = null;
 });
 
-// The form for a link contains each saved value in a hidden field, see link_form.py.
-function hasUnsavedSettings() {
-  const values = new FormData(document.querySelector(".settings") ?? undefined);
-  return [...values].some(([name, saved]) => name.startsWith("shown_") && (values.get(name.replace("shown_", "")) ?? "") !== saved);
-}
-
-// Ask before reloading or closing the page discards settings or an import.
-addEventListener("beforeunload", (event) => {
-  if (hasUnsavedSettings() || document.querySelector(".cells") || document.getElementById("table")?.value) event.preventDefault();
-});
+// ---- forms
 
 // Unlike hx-confirm, this also works before htmx has processed a new page.
 document.addEventListener("submit", (event) => {
@@ -342,7 +349,8 @@ document.addEventListener("htmx:sendError", (event) => {
 document.addEventListener("htmx:responseError", (event) => {
   if (event.target.id === "clicks" || loadsClicks(event.target) && event.detail.xhr.status >= 500) return;
   try {
-    complain(JSON.parse(event.detail.xhr.response).detail);
+    const { detail, status } = JSON.parse(event.detail.xhr.response);
+    complain(status === 503 ? `${detail} ${texts().tryAgain}` : detail);
   } catch { // a proxy sent this response
     complain(texts().noAnswer);
   }
