@@ -213,7 +213,14 @@ def test_links_are_never_skipped_like_a_title() -> None:
 @pytest.mark.parametrize(
     ("title", "encoding"),
     [
-        *((title, "cp932") for title in ("東京", "会社案内", "お知らせ", "春のセール", "①新商品 2027")),
+        *(
+            (title, "cp932")
+            for title in ("東京", "会社案内", "お知らせ", "春のセール", "①新商品 2027", "表示", "メニュー")
+        ),
+        *(
+            (title, "cp1252")
+            for title in ("Rock\u2019n\u2019roll night", "Men\u2019s\u2013Women\u2019s", "l\u2019étés")
+        ),
         *((title, "cp1252") for title in ("Müller", "étés", "Grüße", "It\u2019s new", "“I\u2019m here”", "5 €")),
     ],
 )

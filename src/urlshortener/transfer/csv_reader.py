@@ -20,8 +20,11 @@ _CHUNK_BYTES = 1 << 20
 _SEPARATORS = ",;\t"
 _NO_SEPARATOR = "\x1f"  # not used in text, so that the cells of a single column may contain any separator
 _QUOTED = re.compile(r'"[^"]*"')
-# Kana and common kanji in Shift_JIS. In Windows-1252, their first bytes are mostly typographic punctuation.
-_TWO_JAPANESE_CHARACTERS = re.compile(rb"(?:[\x81-\x98][\x40-\xfc]){2}")
+# Kana and common kanji in Shift_JIS. Some of them are typographic punctuation and a letter in Windows-1252, as in
+# `Men's`. So at least one of two characters must be kana, or have no ASCII byte.
+_JAPANESE = rb"[\x81-\x9f][\x40-\xfc]"
+_CLEARLY_JAPANESE = rb"(?:[\x82\x83][\x40-\xfc]|[\x81-\x9f][\x80-\xfc])"
+_JAPANESE_WORD = re.compile(_CLEARLY_JAPANESE + _JAPANESE + b"|" + _JAPANESE + _CLEARLY_JAPANESE)
 _URL = re.compile(r"https?://", re.IGNORECASE)
 
 
@@ -75,9 +78,8 @@ def _encoding(file: BinaryIO) -> str:
         return "utf-16"
     if _is_valid(file, "utf-8"):
         return "utf-8-sig"
-    return (
-        "cp932" if any(map(_TWO_JAPANESE_CHARACTERS.search, _chunks(file))) and _is_valid(file, "cp932") else "cp1252"
-    )
+    looks_japanese = any(map(_JAPANESE_WORD.search, _chunks(file)))
+    return "cp932" if looks_japanese and _is_valid(file, "cp932") else "cp1252"
 
 
 def _is_valid(file: BinaryIO, encoding: str) -> bool:
