@@ -165,6 +165,31 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         expect(page.get_by_text("Restored 30 links.")).to_be_visible()
 
 
+def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("checkbox").check()
+        page.get_by_label("Tag", exact=True).fill("not wanted")
+        page.get_by_text("Set an end").click()
+        page.get_by_label("Last day").fill("2099-01-01")
+        page.get_by_label("Last day").press("Enter")
+        expect(page.get_by_text("Changed the last day of 1 link.")).to_be_visible()
+
+
+def test_going_back_from_unsaved_settings_can_be_cancelled(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link", name="Edit").click()
+        page.get_by_label("Note").fill("Not saved")
+        url = page.url
+        with page.expect_event("dialog") as question:
+            page.evaluate("setTimeout(() => history.back())")
+        question.value.dismiss()
+        expect(page).to_have_url(url)
+        expect(page.get_by_label("Note")).to_have_value("Not saved")
+        page.once("dialog", lambda dialog: dialog.accept())
+        page.evaluate("setTimeout(() => history.back())")
+        expect(page.get_by_label("Shorten a link")).to_have_value("")
+
+
 def test_going_back_from_a_confirmation_shows_the_list(chromium: Browser, system: System) -> None:
     create_link(system, tags=["old name"])
     with new_page(chromium) as page:

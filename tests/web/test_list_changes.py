@@ -202,7 +202,7 @@ async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.Asyn
         ({"action": "add_tag", "code": "dog"}, "Type a tag first."),
         ({"action": "set_end", "end": "", "code": "dog"}, "Choose a date first."),
         ({"action": "delete", "all": "yes"}, "filter must contain at least one field."),
-        ({"action": "unknown", "code": "dog"}, "The form is not complete."),
+        ({"action": "unknown", "code": "dog"}, "Press the button for the change that you want."),
         ({"action": "delete", "all": "yes", "total": "x" * 99, "code": "dog"}, "filter must contain"),
     ],
 )

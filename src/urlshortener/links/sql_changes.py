@@ -16,16 +16,16 @@ _NAMES = [column.key for column in columns_of(Link, links)]
 
 
 async def lock_links(
-    connection: AsyncConnection, database: Database, codes: Collection[str], *, deleted: bool
+    connection: AsyncConnection, database: Database, codes: Collection[str], *, restorable: bool
 ) -> list[Link]:
     """Lock and return the links with these codes. Only this transaction can then change them.
 
-    With `deleted`, only links that can be restored are included; otherwise, only those that are not deleted.
+    With `restorable`, only deleted links that are not purged are included; otherwise, only existing links.
     The links are locked in the order of their codes, so that simultaneous transactions cause no deadlock.
     """
     statement = (
         select(*columns_of(Link, links))
-        .where(database.any_of(links.c.code, codes), IS_RESTORABLE if deleted else IS_NOT_DELETED)
+        .where(database.any_of(links.c.code, codes), IS_RESTORABLE if restorable else IS_NOT_DELETED)
         .order_by(links.c.code)
         .with_for_update()
     )

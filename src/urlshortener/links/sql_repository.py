@@ -305,7 +305,7 @@ class SqlLinkRepository:
         valid_codes = {code for code in codes if is_link_key(code)}
 
         async def lock(connection: AsyncConnection) -> Sequence[Link]:
-            locked = await lock_links(connection, self._database, valid_codes, deleted=change.restore)
+            locked = await lock_links(connection, self._database, valid_codes, restorable=change.restore)
             return [link for link in locked if link.space == space]
 
         return await self._change_locked(lock, change, now, by) if valid_codes else []
@@ -324,7 +324,7 @@ class SqlLinkRepository:
         versions = {link.code: link.version for link in page.links}
 
         async def lock(connection: AsyncConnection) -> Sequence[Link]:
-            locked = await lock_links(connection, self._database, versions, deleted=change.restore)
+            locked = await lock_links(connection, self._database, versions, restorable=change.restore)
             changed = [link.code for link in locked if link.version != versions[link.code]]
             if not changed:
                 return locked

@@ -149,7 +149,7 @@ class FilterConditions:
         return self.database.search.look_up_texts(alternatives, scope)
 
     def _recheck(self, term: Term) -> ColumnElement[bool]:
-        """Like `_check`, but faster if most links have the term."""
+        """Like `_check`, for links that an index has found. It is faster if most of them have the term."""
         return _recheck_text(self.database.search, self.selection.text) if term == "text" else self._check(term)
 
     def _check(self, term: Term) -> ColumnElement[bool]:

@@ -202,7 +202,7 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
         "restore": BulkChange(restore=True),
     }
     if action not in changes:
-        raise InvalidBody(Message("The form is not complete."))
+        raise InvalidBody(Message("Press the button for the change that you want."))
     return changes[action]
 
 
@@ -210,7 +210,7 @@ def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
     """Return the filter of a view, without the links that were created after the user was asked to confirm."""
     if form["action"] in _TAG_ACTIONS:  # no link may keep the old tag
         return view.selection
-    if view.selection == ALL:  # adding a time would bypass the check for an empty filter
+    if view.selection == ALL:  # LinkService must still refuse to change all links
         return ALL
     try:
         end = datetime.fromisoformat(form["asked_at"]).astimezone(UTC) + timedelta.resolution

@@ -49,7 +49,7 @@ function selectPage(isSelected) {
   for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) box.checked = isSelected;
 }
 
-// Checking a box for all links checks every link on the page. Unchecking a link unchecks these boxes.
+// "All on this page" and "All links that match" check every link on the page. Unchecking a link unchecks both.
 document.addEventListener("change", ({ target }) => {
   if (!target.matches("#links [type=checkbox]")) return;
   if ("selectAll" in target.dataset || target.name === "all" && target.checked) selectPage(target.checked);
@@ -57,10 +57,11 @@ document.addEventListener("change", ({ target }) => {
   for (const box of document.querySelectorAll("#selected [type=checkbox]")) box.checked = false;
 });
 
-// The form for the selected links has many buttons. Enter in a text field presses the next one.
-document.addEventListener("keydown", (event) => {
-  if (event.key !== "Enter" || event.isComposing || !event.target.matches("#selected span > input:not([type=date])")) return;
-  event.target.parentElement.querySelector("button").click();
+// In the form for the selected links, Enter presses a hidden button. Press the button after the field instead.
+document.addEventListener("click", (event) => {
+  if (!event.target.matches("#selected > button[hidden]")) return;
+  event.preventDefault();
+  document.querySelector("#selected span:focus-within > button")?.click();
 });
 
 // ---- unsaved input
@@ -77,8 +78,22 @@ function editedFields(form) {
 const hasUnsavedInput = () => editedFields(".settings").length > 0
   || Boolean(document.querySelector(".cells, form progress") || document.getElementById("table")?.value);
 
+let mayDiscard = false;
+let shownUrl = location.href;
+
 addEventListener("beforeunload", (event) => {
-  if (hasUnsavedInput()) event.preventDefault();
+  if (hasUnsavedInput() && !mayDiscard) event.preventDefault();
+});
+
+document.addEventListener("htmx:afterSettle", () => { shownUrl = location.href; });
+
+// After Back or Forward, the URL has already changed, and htmx is about to reload the page.
+addEventListener("popstate", (event) => {
+  if (!event.state?.htmx || !hasUnsavedInput()) return;
+  mayDiscard = confirm(texts().discard);
+  if (mayDiscard) return;
+  event.stopImmediatePropagation();
+  history.pushState(event.state, "", shownUrl);
 });
 
 // Keep the input if htmx loads the same page again, for example with another period. Ask before it loads another page.
