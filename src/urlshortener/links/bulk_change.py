@@ -56,7 +56,7 @@ class BulkChange:
             expires_at=expires_at,
             expired_url=link.expired_url if isinstance(self.expired_url, Unchanged) else self.expired_url,
             tags=tuple(sorted(tags)),
-            deleted_at=None if self.restore else now if self.delete else link.deleted_at,
+            deleted_at=now if self.delete else None,  # a deleted link only gets here to be restored
             updated_at=max(link.updated_at, now),
             version=link.version + 1,
         )

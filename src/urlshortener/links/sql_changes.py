@@ -20,7 +20,7 @@ async def lock_links(
 ) -> list[Link]:
     """Lock and return the links with these codes. Only this transaction can then change them.
 
-    With `restorable`, only deleted links that are not purged are included; otherwise, only existing links.
+    With `restorable`, only deleted links are included, unless they are purged. Otherwise, deleted links are left out.
     The links are locked in the order of their codes, so that simultaneous transactions cause no deadlock.
     """
     statement = (

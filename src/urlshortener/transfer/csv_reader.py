@@ -20,8 +20,8 @@ _CHUNK_BYTES = 1 << 20
 _SEPARATORS = ",;\t"
 _NO_SEPARATOR = "\x1f"  # not used in text, so that the cells of a single column may contain any separator
 _QUOTED = re.compile(r'"[^"]*"')
-# Kana and common kanji in Shift_JIS. Some of them are typographic punctuation and a letter in Windows-1252, as in
-# `Men's`. So at least one of two characters must be kana, or have no ASCII byte.
+# Kana and common kanji in Shift_JIS. In Windows-1252, a curly apostrophe and a letter have the same bytes as a kanji.
+# So a word needs two characters, and one of them must be kana or have no ASCII byte.
 _JAPANESE = rb"[\x81-\x9f][\x40-\xfc]"
 _CLEARLY_JAPANESE = rb"(?:[\x82\x83][\x40-\xfc]|[\x81-\x9f][\x80-\xfc])"
 _JAPANESE_WORD = re.compile(_CLEARLY_JAPANESE + _JAPANESE + b"|" + _JAPANESE + _CLEARLY_JAPANESE)

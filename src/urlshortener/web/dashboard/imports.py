@@ -19,7 +19,7 @@ from urlshortener.web.csv_export import csv_file
 from urlshortener.web.dashboard import IMPORT
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.import_table import ADVICE, CHOICES, COLUMNS, PART_ROWS, LinkTable
-from urlshortener.web.dashboard.link_form import error_message
+from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
@@ -273,7 +273,7 @@ def _messages(error: InvalidRequest, columns: Sequence[str]) -> Mapping[str, str
     """Return a row's error message, keyed by the invalid column. If that is unknown, use the first column."""
     if isinstance(error, KeyReused | Gone):
         return {"url": Message("A link was already created from this row. Change it in the list of links.")}
-    return {error.field if error.field and error.field in columns else "url": error_message(error)}
+    return {field or "url": message for field, message in error_messages(error, columns).items()}
 
 
 def _decode(content: bytes) -> str:

@@ -15,7 +15,6 @@ from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
 from urlshortener.web.translation import translate
 
 _BEGINS_WITH_HOST = re.compile(r"[\w-]+(\.[\w-]+)+(:\d+)?([/?#]|$)")
-_TIME_FIELD_NAME = re.compile(r"\b(starts_at|expires_at)(?=\.$)")
 _LABELS = {
     "url": Message("The URL"),
     "code": Message("The code"),
@@ -110,8 +109,7 @@ def error_message(error: InvalidRequest) -> str:
     field = error.field or ""
     text = translate(error.message, field=_LABELS.get(field, field))
     name, _, rest = text.partition(" ")
-    rest = _TIME_FIELD_NAME.sub(lambda time: _LABELS[time[0]].lower(), rest)
-    return f"{_LABELS[name]} {rest}" if name in _LABELS else text
+    return f"{_LABELS[name]} {rest.replace('expires_at', 'the end')}" if name in _LABELS else text
 
 
 def read_end(text: str, zone: tzinfo) -> datetime:
