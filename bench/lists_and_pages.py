@@ -3,7 +3,7 @@
 import contextlib
 import random
 import sqlite3
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import urlencode
@@ -106,12 +106,15 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
 
 def _measure_searches(run: Run, database: str, service: Service, count: int) -> None:
     dice = random.Random(1)
+    texts = [_part_of(link, dice) for link in _random_links(run, service, count, dice)]
+    paths = [f"/api/v1/urls?{urlencode({'q': text})}" for text in texts]
+    _measure_together(run, f"{database}, API: different searches", service, paths, _FAST_MS)
+
+
+def _random_links(run: Run, service: Service, count: int, dice: random.Random) -> Sequence[Mapping[str, Any]]:
+    codes = [traffic.code_of(dice.randint(1, count)) for _ in range(run.scaled(_SEARCHES) + 1)]
     with signed_in(service.urls[0]) as client:
-        codes = [traffic.code_of(dice.randint(1, count)) for _ in range(run.scaled(_SEARCHES) + 1)]
-        texts = [_part_of(client.get(f"/api/v1/urls/{code}").json(), dice) for code in codes]
-        time = p95_ms(client, [f"/api/v1/urls?{urlencode({'q': text})}" for text in texts])
-        goal = Goal(_FAST_MS, less_is_better=True)
-        run.figure(f"{database}, API: different searches", "ms, p95", [time], goal=goal, scales=False)
+        return [client.get(f"/api/v1/urls/{code}").json() for code in codes]
 
 
 def _part_of(link: Mapping[str, Any], dice: random.Random) -> str:
@@ -124,13 +127,8 @@ def _part_of(link: Mapping[str, Any], dice: random.Random) -> str:
 
 def _measure_views(run: Run, database: str, api: Service, pages: Service, count: int) -> None:
     dice = random.Random(2)
-    codes = [traffic.code_of(dice.randint(1, count)) for _ in range(run.scaled(_SEARCHES) + 1)]
-    with signed_in(api.urls[0]) as client:
-        views = [_view_for(client.get(f"/api/v1/urls/{code}").json(), dice) for code in codes]
-    with signed_in(pages.urls[0]) as client:
-        time = p95_ms(client, [f"/ui?{urlencode(view)}" for view in views])
-    goal = Goal(_FAST_MS, less_is_better=True)
-    run.figure(f"{database}, page: different views", "ms, p95", [time], goal=goal, scales=False)
+    paths = [f"/ui?{urlencode(_view_for(link, dice))}" for link in _random_links(run, api, count, dice)]
+    _measure_together(run, f"{database}, page: different views", pages, paths, _FAST_MS)
 
 
 def _view_for(link: Mapping[str, Any], dice: random.Random) -> Mapping[str, str]:
@@ -153,7 +151,7 @@ def _measure_first_views(run: Run, database: str, service: Service) -> None:
         clicks = p95_ms(client, paths)
     goal = Goal(_FAST_MS, less_is_better=True)
     run.figure(f"{database}, first view of a tag: the page", "ms, p95", [page], goal=goal, scales=False)
-    run.figure(f"{database}, first view of a tag: the clicks", "ms, p95", [clicks])
+    run.figure(f"{database}, first view of a tag: the clicks", "ms, p95", [clicks], goal=goal, scales=False)
 
 
 def _pages(count: int) -> Mapping[str, str]:
@@ -169,10 +167,15 @@ def _pages(count: int) -> Mapping[str, str]:
 
 
 def _measure(run: Run, what: str, service: Service, paths: Mapping[str, str], limit_ms: int) -> None:
+    for name, path in paths.items():
+        _measure_together(run, f"{what}: {name}", service, [path] * (run.scaled(_REQUESTS[limit_ms]) + 1), limit_ms)
+
+
+def _measure_together(run: Run, name: str, service: Service, paths: Sequence[str], limit_ms: int) -> None:
+    """Add one figure for the response times of all these requests."""
     with signed_in(service.urls[0]) as client:
-        for name, path in paths.items():
-            time = p95_ms(client, [path] * (run.scaled(_REQUESTS[limit_ms]) + 1))
-            run.figure(f"{what}: {name}", "ms, p95", [time], goal=Goal(limit_ms, less_is_better=True), scales=False)
+        time = p95_ms(client, paths)
+    run.figure(name, "ms, p95", [time], goal=Goal(limit_ms, less_is_better=True), scales=False)
 
 
 def _with_sqlite(run: Run, count: int) -> Service:

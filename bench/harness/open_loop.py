@@ -5,7 +5,6 @@ itself be late, so it also reports how late it sent the requests.
 """
 
 import gc
-import os
 import subprocess
 import sys
 import time
@@ -23,6 +22,7 @@ from bench.harness.http_client import HttpClient, Response
 NUMBER = b"{number}"
 """In a request, this text is replaced with a number that no other request has."""
 
+_REAL_TIME = ("chrt", "--fifo", "1")
 _MAX_WAIT_SECONDS = 10.0  # for the last responses
 
 
@@ -55,12 +55,12 @@ def run(
     """Send requests from a separate process.
 
     With `spins`, it polls without pause. Otherwise it uses less CPU time, but sends requests up to 1 ms late.
-    With `has_priority`, other processes on its core cannot delay it. This is ignored unless the user is root.
+    With `has_priority`, other processes on its core cannot delay it. This is ignored without the necessary permission.
     """
     arguments = [url, str(requests), str(per_second), str(seconds), str(connections), str(0 if spins else 0.001)]
     command = ["taskset", "-c", ",".join(map(str, on)), sys.executable, "-m", "bench.harness.open_loop", *arguments]
-    if has_priority and os.geteuid() == 0:
-        command = ["chrt", "--fifo", "1", *command]
+    if has_priority and subprocess.run([*_REAL_TIME, "true"], capture_output=True, check=False).returncode == 0:
+        command = [*_REAL_TIME, *command]
     done = subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=seconds + _MAX_WAIT_SECONDS + 30)
     return msgspec.json.decode(done.stdout, type=Waits)
 
