@@ -1,6 +1,7 @@
 """Adds up the clicks on many links, for example on all links with a tag."""
 
 import asyncio
+import math
 from collections import OrderedDict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -9,9 +10,11 @@ from enum import IntEnum
 from urlshortener.analytics.access_record import DAYS_OPEN
 from urlshortener.analytics.day_archive import DayArchive, may_be_archived, read_daily_clicks
 from urlshortener.analytics.day_record import (
+    ALL_LINKS,
     BOTS,
     CLICKS,
     LINK,
+    NO_CLICKS,
     DayClicks,
     DayRecord,
     add_numbers,
@@ -25,8 +28,7 @@ MAX_LINKS = 1_000
 
 _MAX_GROUPS = 8  # how many groups have their sums in memory; each may need a few hundred kilobytes
 _DAYS_PER_STEP = 4
-_KEPT_SECONDS = 60.0
-_KEPT_SECONDS_TODAY = 2.0  # so that all parts of a page can reuse one sum
+_CHECK_SECONDS = 2.0  # how often sums are checked for new clicks; in between, all parts of a page use the same sums
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,20 +50,21 @@ class Detail(IntEnum):
 class _Sum:
     record: DayRecord
     detail: Detail
-    read_at: float
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Sums:
     by_day: dict[int, _Sum] = field(default_factory=dict)
+    all_clicks: Mapping[int, DayClicks] = field(default_factory=dict)  # of ALL_LINKS on open days, at the last check
+    next_check: float = -math.inf
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)  # so that requests at the same time read a day only once
 
 
 class LinkGroups:
-    """Adds up the records of the links in a group, separately for each day.
+    """Adds up the records of the links in a group, separately for each day. The links must be in the first space.
 
-    The sums of earlier days are kept in memory, because only late events can change them. So the first view of a group
-    reads all days, and the following ones only read the current day. `clock` returns seconds.
+    The sum of a day stays in memory until another click is counted for this day. So the first view of a group reads all
+    days, and the following ones usually read only the current day. `clock` returns seconds.
     """
 
     def __init__(self, repository: AnalyticsRepository, archive: DayArchive, clock: Callable[[], float]) -> None:
@@ -78,12 +81,14 @@ class LinkGroups:
         sums = self._sums_of(group)
         days = days[: max(0, today + 2 - days.start)]  # the clock of a shortener may be ahead
         async with sums.lock:
-            missing = [day for day in days if not self._is_current(sums.by_day.get(day), day, today, detail)]
+            if self._clock() >= sums.next_check:
+                await self._forget_changed_days(sums, today)
+            missing = [day for day in days if day not in sums.by_day or sums.by_day[day].detail < detail]
             for start in range(0, len(missing), _DAYS_PER_STEP):
                 step = missing[start : start + _DAYS_PER_STEP]
                 add_up = self._add_up_totals if detail is Detail.TOTALS else self._add_up_records
                 sums.by_day.update(await add_up(group.codes, range(step[0], step[-1] + 1), today, detail))
-        return {day: sums.by_day[day].record for day in days}
+            return {day: sums.by_day[day].record for day in days}
 
     def _sums_of(self, group: LinkGroup) -> _Sums:
         sums = self._groups.setdefault(group, _Sums())
@@ -92,27 +97,27 @@ class LinkGroups:
             self._groups.popitem(last=False)
         return sums
 
-    def _is_current(self, known: _Sum | None, day: int, today: int, detail: Detail) -> bool:
-        if known is None or known.detail < detail:
-            return False
-        if day < today - DAYS_OPEN.days - 1:  # the sum is final
-            return True
-        return self._clock() < known.read_at + (_KEPT_SECONDS if day < today else _KEPT_SECONDS_TODAY)
+    async def _forget_changed_days(self, sums: _Sums, today: int) -> None:
+        """Forget the sums of the days on which the clicks on all links have changed since the last check."""
+        open_days = range(today - DAYS_OPEN.days - 1, today + 2)
+        found = (await self._repository.clicks_by_day([ALL_LINKS], open_days[0], open_days[-1])).get(ALL_LINKS, {})
+        before, now = sums.all_clicks, {day: found.get(day, NO_CLICKS) for day in open_days}
+        # A day that has been closed since then is only in `before`, so it is read once more.
+        sums.by_day = {day: total for day, total in sums.by_day.items() if before.get(day) == now.get(day)}
+        sums.all_clicks, sums.next_check = now, self._clock() + _CHECK_SECONDS
 
     async def _add_up_totals(self, codes: Sequence[str], days: range, today: int, detail: Detail) -> Mapping[int, _Sum]:
-        read_at = self._clock()
         links = (await read_daily_clicks(self._repository, self._archive, codes, days, today)).values()
-        return {day: _Sum(_totals([link[day] for link in links if day in link]), detail, read_at) for day in days}
+        return {day: _Sum(_totals([link[day] for link in links if day in link]), detail) for day in days}
 
     async def _add_up_records(
         self, codes: Sequence[str], days: range, today: int, detail: Detail
     ) -> Mapping[int, _Sum]:
-        read_at = self._clock()
         if not may_be_archived(days.start, today):  # only the archive stores quarter-hours separately
             detail = Detail.QUARTER_HOURS
         sums = {}
         for day, records in (await self._read(codes, days, today, detail is Detail.QUARTER_HOURS)).items():
-            sums[day] = _Sum(_add_up(records), detail, read_at)
+            sums[day] = _Sum(_add_up(records), detail)
             await asyncio.sleep(0)  # so that other tasks can run in between
         return sums
 
