@@ -1,31 +1,38 @@
 """Measure the response times of lists and pages with a million links, in SQLite and in PostgreSQL."""
 
+import asyncio
 import contextlib
 import random
 import sqlite3
+import time
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import urlencode
 
+import httpx
+
 from bench.harness import cores, links, traffic
-from bench.harness.day_records import QUARTER_HOURS, RECORD, TOP, as_json
+from bench.harness.day_records import QUARTER_HOURS, RECORD, TOP
 from bench.harness.page_views import PAGES_PER_SECOND, REDIRECTS_PER_SECOND, compare_redirects
-from bench.harness.response_times import p95_ms, signed_in
+from bench.harness.response_times import p95, p95_ms, response_ms, signed_in
 from bench.harness.results import Goal
 from bench.harness.run import Run
 from bench.harness.services import Service
 from tests.end_to_end.systems import migrate
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
-from urlshortener.analytics.sqlite.schema import open_file
+from urlshortener.analytics.repository import LinkCounts
+from urlshortener.bootstrap.backends import open_analytics, open_database, open_day_archive
 from urlshortener.links.selection import DELETED, MIN_SEARCH_LENGTH, SORTS, STATES
+from urlshortener.settings import Settings
 
 TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
     "A quarter of the links have clicks, and there are 256 tags with about 240 links each. The newest links and those "
-    "with the requested tags were followed on 50 past days. In the first view of such a tag, a browser requests the "
-    "clicks after the page; without scripts, the page waits for them. Their sums then stay in memory. "
+    "with the requested tags were followed on each of the last 60 days. In the first view of such a tag, a browser "
+    "requests the clicks after the page; without scripts, the page waits for them. Their sums then stay in memory. "
+    "`Updates` are the requests that an open page sends every few seconds. "
     "`Different searches` are parts of the code, tags or target of random links. `Different views` combine such a "
     "search, the tag of a random link, a state and an order at random. Each of the other rows repeats one request. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
@@ -34,6 +41,11 @@ INTERPRETATION = (
 )
 
 _LINKS = 1_000_000
+_DAYS = 60
+_DAYS_IN_REDIS = 10
+_OPEN_PAGES = 5
+_UPDATES = 13  # of each open page, which takes about a minute
+_UPDATE_SECONDS = 5
 _TAGS = [f"campaign-{number:02x}" for number in range(20)]
 _TAG = _TAGS[0]
 _FAST_MS, _SLOW_MS = 50, 1_000
@@ -71,12 +83,6 @@ _ORDERS_AND_TOTALS = {
     "total of a search that matches 1 link in 16": "q=page/a&total=true",
 }
 _SEARCHES = 400
-_KEEP_DAYS_IN_STATS = """
-INSERT INTO stats.day_values SELECT day, code, json_patch(days.clicks, coalesce(quarter_hours.clicks, '{}'))
-FROM link_days days LEFT JOIN link_quarter_hours quarter_hours USING (code, day);
-DELETE FROM link_days;
-DELETE FROM link_quarter_hours;
-"""
 
 
 def measure(run: Run) -> None:
@@ -102,6 +108,7 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
     _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)
     _measure_views(run, database, api, pages, count)
     _measure_first_views(run, database, pages)
+    _measure_updates(run, database, api, pages)
 
 
 def _measure_searches(run: Run, database: str, service: Service, count: int) -> None:
@@ -154,6 +161,19 @@ def _measure_first_views(run: Run, database: str, service: Service) -> None:
     run.figure(f"{database}, first view of a tag: the clicks", "ms, p95", [clicks], goal=goal, scales=False)
 
 
+def _measure_updates(run: Run, database: str, shortener: Service, pages: Service) -> None:
+    """Request the clicks of some tags as open pages do, while a link is followed."""
+    times = []
+    with signed_in(pages.urls[0]) as client:
+        client.headers["HX-Request"] = "true"
+        for _ in range(run.scaled(_UPDATES)):
+            httpx.get(f"{shortener.urls[0]}/{traffic.code_of(1)}")
+            time.sleep(_UPDATE_SECONDS)
+            times += [response_ms(client, f"/ui/tags/{tag}") for tag in _TAGS[-_OPEN_PAGES:]]
+    goal = Goal(_FAST_MS, less_is_better=True)
+    run.figure(f"{database}, open page of a tag: updates", "ms, p95", [p95(times)], goal=goal, scales=False)
+
+
 def _pages(count: int) -> Mapping[str, str]:
     return {
         **{name: f"/ui?{query}" for name, query in _FILTERS.items()},
@@ -174,43 +194,47 @@ def _measure(run: Run, what: str, service: Service, paths: Mapping[str, str], li
 def _measure_together(run: Run, name: str, service: Service, paths: Sequence[str], limit_ms: int) -> None:
     """Add one figure for the response times of all these requests."""
     with signed_in(service.urls[0]) as client:
-        time = p95_ms(client, paths)
-    run.figure(name, "ms, p95", [time], goal=Goal(limit_ms, less_is_better=True), scales=False)
+        took = p95_ms(client, paths)
+    run.figure(name, "ms, p95", [took], goal=Goal(limit_ms, less_is_better=True), scales=False)
 
 
 def _with_sqlite(run: Run, count: int) -> Service:
     service = Service("run", {})
-    path = service.folder / "data" / "links.db"
-    migrate({"DATA_DIR": str(path.parent)})
-    links.fill_sqlite(path, count)
-    with contextlib.closing(sqlite3.connect(path)) as connection:
-        connection.executescript(";".join(_tags_and_clicks(count)))
-        open_file(path.with_name("stats.db"), 0)[0].close()
-        connection.execute("ATTACH ? AS stats", (str(path.with_name("stats.db")),))
-        connection.executescript(_KEEP_DAYS_IN_STATS)
+    folder = service.folder / "data"
+    migrate({"DATA_DIR": str(folder)})
+    links.fill_sqlite(folder / "links.db", count)
+    with contextlib.closing(sqlite3.connect(folder / "links.db")) as connection:
+        connection.executescript(";".join(_tags_and_totals(count)))
+    asyncio.run(_store_days(Settings.read({"DATA_DIR": str(folder)}), count, open_days=_DAYS))
     return run.start(service, what="urlshortener run")
 
 
 def _with_postgresql(run: Run, count: int) -> Mapping[str, str]:
     fresh = run.settings()
     links.fill_postgresql(run.postgresql(), fresh.database, count)
-    run.postgresql().run_sql(*_tags_and_clicks(count), "VACUUM ANALYZE", database=fresh.database, limit_seconds=600)
+    asyncio.run(_store_days(Settings.read(fresh.settings), count, open_days=_DAYS_IN_REDIS))
+    run.postgresql().run_sql(*_tags_and_totals(count), "VACUUM ANALYZE", database=fresh.database, limit_seconds=600)
     return fresh.settings
 
 
-def _tags_and_clicks(count: int) -> list[str]:
-    """Return statements that work in both databases."""
+async def _store_days(settings: Settings, count: int, open_days: int) -> None:
+    """Store the records of each day. The last `open_days` go to the analytics store, and the others to the archive."""
+    codes = traffic.codes(count)
+    followed = [*codes[-100:], *(code for code in codes if code < f"0{len(_TAGS):02x}"), ALL_LINKS]
+    records = {**dict.fromkeys(followed, RECORD | QUARTER_HOURS), TOP_LINKS: TOP}
     today = day_number(datetime.now(UTC).date())
-    days = ", ".join(f"({day})" for day in range(today - 59, today - 9))
-    followed = (
-        "SELECT code FROM (SELECT code FROM links WHERE deleted_at IS NULL ORDER BY created_at DESC LIMIT 100) newest "
-        f"UNION SELECT code FROM links WHERE code < '0{len(_TAGS):02x}' UNION SELECT '{ALL_LINKS}'"
-    )
-    records = (
-        ("link_days", followed, RECORD),
-        ("link_quarter_hours", followed, QUARTER_HOURS),
-        ("link_days", f"SELECT '{TOP_LINKS}' AS code", TOP),
-    )
+    stats, database = open_analytics(settings), open_database(settings)
+    for age in range(_DAYS):
+        if age < open_days:
+            await stats.load([LinkCounts(code, None, {today - age: record}) for code, record in records.items()])
+        else:
+            await open_day_archive(database).save(today - age, records)
+    await stats.close()
+    await database.close()
+
+
+def _tags_and_totals(count: int) -> list[str]:
+    """Return statements that work in both databases."""
     return [
         """UPDATE links SET tags = '["campaign-' || substr(code, 2, 2) || '"]' WHERE code < '1'""",
         """UPDATE links SET tags = '["shop"]' WHERE code >= '3' AND code < '5'""",
@@ -220,8 +244,4 @@ def _tags_and_clicks(count: int) -> list[str]:
         "UPDATE links SET enabled = false WHERE code >= 'ffff'",
         "INSERT INTO link_clicks (code, clicks, last_click_at) "
         "SELECT code, row_number() OVER (ORDER BY id), created_at FROM links WHERE code < '4'",
-        *(
-            f"INSERT INTO {table} SELECT code, column1, '{as_json(record)}' FROM (VALUES {days}) days, ({codes}) codes"
-            for table, codes, record in records
-        ),
     ]

@@ -30,4 +30,8 @@ def response_ms(client: httpx.Client, path: str) -> float:
 
 def p95_ms(client: httpx.Client, paths: Iterable[str]) -> float:
     """Return the 95th percentile of the response times in milliseconds."""
-    return statistics.quantiles((response_ms(client, path) for path in paths), n=20, method="inclusive")[-1]
+    return p95(response_ms(client, path) for path in paths)
+
+
+def p95(times: Iterable[float]) -> float:
+    return statistics.quantiles(times, n=20, method="inclusive")[-1]
