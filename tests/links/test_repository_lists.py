@@ -180,6 +180,7 @@ async def test_a_search_with_a_quotation_mark_skips_no_links(
         ("https://münchen.example/größe 7", ["host"]),
         ("%E6%9D%B1%E4%BA%AC", ["path"]),
         ("München.example/größe", ["host"]),
+        ("e 7", ["host"]),
         ("https://ja.example/ü/..", []),
         (f"https://example.com/{'長' * 40}-other", []),  # the same first 256 characters after escaping
         ("大阪タワー", []),

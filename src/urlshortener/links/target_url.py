@@ -74,12 +74,10 @@ def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
 
 
 def escaped_spellings(text: str) -> list[str]:
-    """Return the forms that a part of a URL may have in a normalised URL. The list is empty for ASCII text.
+    """Return the forms that a part of a URL may have in a normalised URL.
 
     Letters and spaces in a path or a query are percent-encoded. A domain at the start of the text is converted too.
     """
-    if text.isascii():
-        return []
     escape = partial(quote, safe=string.punctuation)
     spellings = [escape(text)]
     if (start := _STARTS_WITH_DOMAIN.fullmatch(text)) and not start["domain"].isascii():
