@@ -160,6 +160,13 @@ async def test_a_refresh_sends_the_clicks_only_if_they_have_changed(
     assert "<html" not in refreshed.text and "<form" not in refreshed.text
 
 
+async def test_a_refresh_includes_links_that_got_the_tag_after_the_page_was_opened(campaign: httpx.AsyncClient) -> None:
+    path = "/ui/tags/pets?period=today"
+    assert figures(await campaign.get(path))["Clicks by people"] == "2"
+    await campaign.post("/ui/change", data={"action": "add_tag", "tag": "pets", "code": "fox"})
+    assert figures(await campaign.get(path, headers=REFRESH))["Clicks by people"] == "5"
+
+
 async def test_pages_appear_while_the_counts_are_slow(
     campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:

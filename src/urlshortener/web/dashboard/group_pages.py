@@ -26,7 +26,9 @@ from urlshortener.web.dashboard.render import has_run_script, is_partial, reader
 _DEFAULT_PERIOD = "30d"
 _TAG_PERIODS = {name: label for name, label in PERIODS.items() if name != "12m"}  # older days are merged into months
 _MAX_KEPT = 16
-_KEPT_SECONDS = 60.0  # how long the most clicked links of a large tag are reused; finding them is slow
+# How long the most clicked links of a large tag are reused, because finding them is slow.
+_KEPT_SECONDS = 60.0
+_KEPT_SECONDS_IN_OPEN_PAGE = 600.0
 _MAX_LINKS_WITHOUT_DEFERRING = 40  # adding up the clicks on more links would delay the page
 
 
@@ -35,14 +37,14 @@ class _Tagged:
     """The links with a tag."""
 
     codes: frozenset[str]  # at most MAX_LINKS + 1
-    found_at: float
+    found_at: float = field(default_factory=time.monotonic)
     group: LinkGroup | None = None  # set when the clicks are first needed
     shown_periods: set[str] = field(default_factory=set)
 
-    def is_current(self, codes: frozenset[str], now: float) -> bool:
+    def is_current(self, codes: frozenset[str], max_age: float) -> bool:
         """Whether this can be reused after a new search has found these codes."""
         if min(len(codes), len(self.codes)) > MAX_LINKS:  # both are only some of the links
-            return now < self.found_at + _KEPT_SECONDS
+            return time.monotonic() < self.found_at + max_age
         return codes == self.codes
 
 
@@ -52,7 +54,7 @@ class GroupPages:
     def __init__(self, links: LinkService, clicks: ClicksReader) -> None:
         self._links = links
         self._clicks = clicks
-        self._tagged: OrderedDict[tuple[str, str], _Tagged] = OrderedDict()  # for the refreshes of open pages
+        self._tagged: OrderedDict[tuple[str, str], _Tagged] = OrderedDict()
 
     async def show_all(self, request: Request, principal: Principal) -> Response:
         """Show the clicks on all links."""
@@ -85,14 +87,12 @@ class GroupPages:
         return await self._respond(request, view, part, tag, total)
 
     async def _find_tagged(self, request: Request, principal: Principal, tag: str) -> _Tagged:
-        """Find the links with a tag. When an open page is refreshed, use those that were found when it was opened."""
-        key = principal.name, tag
-        known = self._tagged.get(key)
-        if known and is_partial(request):
-            return known
+        """Find the links with a tag. If they are the same as last time, return the same object."""
         codes = frozenset(await self._links.find_codes(principal, LinkFilter(tag=tag), MAX_LINKS + 1))
-        now = time.monotonic()
-        tagged = self._tagged[key] = known if known and known.is_current(codes, now) else _Tagged(codes, now)
+        key = principal.space, tag
+        known = self._tagged.get(key)
+        max_age = _KEPT_SECONDS_IN_OPEN_PAGE if is_partial(request) else _KEPT_SECONDS
+        tagged = self._tagged[key] = known if known and known.is_current(codes, max_age) else _Tagged(codes)
         self._tagged.move_to_end(key)
         if len(self._tagged) > _MAX_KEPT:
             self._tagged.popitem(last=False)
