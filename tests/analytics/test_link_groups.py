@@ -29,7 +29,10 @@ class Counts:
         self.now = NOW
         self.archive = archive
         self.stats = SqliteAnalytics(path, retention=400 * DAY, clock=lambda: self.now)
-        self.groups = LinkGroups(self.stats, archive, lambda: self.now.timestamp())
+        self.groups = LinkGroups(self.stats, archive, self._seconds)
+
+    def _seconds(self) -> float:
+        return self.now.timestamp()
 
     async def follow(self, *codes: str, at: datetime = NOW) -> None:
         await self.stats.record([access(str(uuid4()), code, at) for code in codes])
