@@ -87,14 +87,15 @@ def test_the_browser_asks_before_unsaved_input_is_discarded(chromium: Browser, s
             page.goto(pages_of(system) + path)
             page.locator(field).click()
             page.keyboard.type("typed")
-            for way_out in (page.get_by_role("button", name="Deutsch"), page.get_by_role("link", name="All links")):
+            buttons = [page.get_by_role("button", name=name) for name in ("Deutsch", "Sign out")]
+            for way_out in (*buttons, page.get_by_role("link", name="All links")):
                 with page.expect_event("dialog"):
                     way_out.click(no_wait_after=True)
                 expect(page.locator(field)).to_have_value("typed")
                 expect(page).to_have_url(pages_of(system) + path)
             page.locator(field).clear()
         page.reload()
-    assert questions == ["beforeunload", "confirm"] * 2
+    assert questions == ["beforeunload", "beforeunload", "confirm"] * 2
 
 
 @pytest.mark.parametrize("has_script", [True, False])
@@ -113,6 +114,20 @@ def test_a_form_can_be_sent_again_after_signing_in(chromium: Browser, system: Sy
         else:
             page.reload()
         expect(page.get_by_role("heading", level=1)).to_have_text("Typed before")
+
+
+def test_a_page_says_that_its_numbers_stop_until_the_reader_signs_in_again(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium, has_errors=True) as page:
+        page.clock.install()
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.context.clear_cookies()
+        page.clock.run_for(5_000)
+        expect(page.get_by_role("alert")).to_contain_text("You are signed out.")
+        sign_in(page.context.new_page(), system)
+        page.clock.run_for(5_000)
+        expect(page.locator("#complaint")).to_be_empty()
 
 
 @pytest.mark.parametrize("tag", [".", ".."])

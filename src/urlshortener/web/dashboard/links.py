@@ -141,7 +141,7 @@ class LinkPages:
             raise
         except InvalidRequest as error:
             return await self._link_page(request, principal, link, form, error)
-        return redirect(link_url(link.code) + "?saved=1#saved")
+        return redirect(self._view(request, link).url() + "&saved=1#saved")
 
     async def show_qr_codes(self, request: Request, principal: Principal) -> Response:
         """Show the QR codes of the links with the codes in the URL, or of the links that match its filters."""

@@ -64,15 +64,43 @@ document.addEventListener("click", (event) => {
   document.querySelector("#selected span:focus-within > button")?.click();
 });
 
+// ---- overlapping requests
+
+// A late response would replace the next page or its URL. So the page that was requested last cancels other requests.
+const pendingRequests = new Set();
+
+function cancelRequests(shouldCancel) {
+  for (const request of pendingRequests) if (shouldCancel(request)) request.xhr.abort();
+}
+
+const isUpdate = ({ boosted, requestConfig }) => !boosted && requestConfig.verb === "get";
+
+document.addEventListener("htmx:beforeRequest", (event) => {
+  if ([...pendingRequests].some((request) => request.boosted) && isUpdate(event.detail)) event.preventDefault();
+});
+
+document.addEventListener("htmx:beforeSend", ({ detail }) => {
+  // The steps of an import or of a bulk change continue for now, because the reader may decide to stay.
+  if (detail.boosted) cancelRequests((request) => request.boosted || isUpdate(request));
+  pendingRequests.add(detail);
+  detail.xhr.addEventListener("readystatechange", () => {
+    if (detail.xhr.readyState === XMLHttpRequest.DONE) pendingRequests.delete(detail);
+  });
+});
+
+document.addEventListener("htmx:afterSwap", ({ detail }) => {
+  if (detail.boosted) cancelRequests(() => true);
+});
+
 // ---- unsaved input
 
 // The form for a link contains each saved value in a hidden field, see link_form.py. The form for a new link has none.
 const savedField = (field) => field.form.elements[`shown_${field.name}`];
 const textOf = (field) => (field.type === "checkbox" && !field.checked ? "" : field.value);
 
-function editedFields(form) {
+function editedFields(form, textBefore = (field) => savedField(field)?.value) {
   const fields = [...document.querySelectorAll(`${form} [name]:not(button, [type=hidden])`)];
-  return fields.filter((field) => textOf(field) !== (savedField(field)?.value ?? ""));
+  return fields.filter((field) => textOf(field) !== (textBefore(field) ?? ""));
 }
 
 const hasUnsavedInput = () => editedFields(".settings").length > 0
@@ -102,8 +130,10 @@ let keptFields = [];
 
 document.addEventListener("htmx:beforeSwap", (event) => {
   const { boosted, requestConfig, shouldSwap, xhr } = event.detail;
-  if (!boosted || !shouldSwap || requestConfig.elt.matches(KEPT_FORM)) return;
-  if (new URL(xhr.responseURL).pathname === location.pathname) keptFields = editedFields(KEPT_FORM);
+  if (!boosted || !shouldSwap) return;
+  // If the form itself was sent, keep only what has been typed since then.
+  if (requestConfig.elt.matches(KEPT_FORM)) keptFields = editedFields(KEPT_FORM, ({ name }) => requestConfig.formData.get(name));
+  else if (new URL(xhr.responseURL).pathname === location.pathname) keptFields = editedFields(KEPT_FORM);
   else if (requestConfig.verb === "get" && hasUnsavedInput() && !confirm(texts().discard)) event.preventDefault();
 });
 
@@ -356,19 +386,30 @@ document.addEventListener("htmx:afterSwap", (event) => {
 });
 
 // Show errors without replacing the page, so that nothing typed there is lost.
-// A request for clicks that fails is repeated after some seconds.
+// During an outage, requests for clicks are repeated without a message.
 const loadsClicks = (element) => element.matches("#clicks, #clicks progress");
 document.addEventListener("htmx:sendError", (event) => {
   if (!loadsClicks(event.target)) complain(texts().unreachable);
 });
 document.addEventListener("htmx:responseError", (event) => {
-  if (event.target.id === "clicks" || loadsClicks(event.target) && event.detail.xhr.status >= 500) return;
+  if (!loadsClicks(event.target)) complain(errorIn(event.detail.xhr));
+});
+
+function errorIn(xhr) {
   try {
-    const { detail, status } = JSON.parse(event.detail.xhr.response);
-    complain(status === 503 ? `${detail} ${texts().tryAgain}` : detail);
+    const { detail, status } = JSON.parse(xhr.response);
+    return status === 503 ? `${detail} ${texts().tryAgain}` : detail;
   } catch { // a proxy sent this response
-    complain(texts().noAnswer);
+    return texts().noAnswer;
   }
+}
+
+// Say once why the numbers have stopped, for example after the session has ended. Remove this when they continue.
+let clicksError = "";
+document.addEventListener("htmx:afterRequest", ({ target, detail: { xhr } }) => {
+  if (!loadsClicks(target) || !xhr.status || xhr.status >= 500) return;
+  const error = xhr.status < 400 ? "" : errorIn(xhr);
+  if (error !== clicksError) complain(clicksError = error);
 });
 
 // If somebody goes back while the page is still loading, the browser changes the URL but not the page. Then reload it.

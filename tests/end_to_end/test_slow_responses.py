@@ -1,0 +1,81 @@
+"""What happens in a real browser if the reader goes on before a response has arrived."""
+
+import re
+import time
+
+from playwright.sync_api import Browser, Page, Route, expect
+
+from tests.end_to_end.client import create_link
+from tests.end_to_end.systems import System
+from tests.end_to_end.test_dashboard import new_page, pages_of, sign_in
+
+
+def hold_next(page: Page, url_part: str) -> list[Route]:
+    """Hold back the next request whose URL contains this text. It is added to the returned list."""
+    held: list[Route] = []
+    page.route(re.compile(re.escape(url_part)), lambda route: held.append(route), times=1)  # noqa: PLW0108
+    return held
+
+
+def release(page: Page, held: list[Route]) -> None:
+    """Wait for the request that is held back, and send it."""
+    end = time.monotonic() + 10
+    while not held:
+        assert time.monotonic() < end
+        page.wait_for_timeout(10)
+    held[0].continue_()
+
+
+def test_the_link_that_was_clicked_last_is_opened(chromium: Browser, system: System) -> None:
+    first, second = create_link(system), create_link(system)
+    with new_page(chromium, has_errors=True) as page:  # htmx logs cancelled requests
+        sign_in(page, system)
+        hold_next(page, f"/ui/links/{first}")
+        with page.expect_request(re.compile(first)):
+            page.get_by_role("link", name=first, exact=True).click()
+        with page.expect_event("requestfailed"):
+            page.get_by_role("link", name=second, exact=True).click()
+        expect(page).to_have_url(f"{pages_of(system)}/ui/links/{second}")
+        expect(page.get_by_role("heading", level=1)).to_contain_text(second)
+
+
+def test_a_click_on_a_link_cancels_the_search(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium, has_errors=True) as page:
+        sign_in(page, system)
+        hold_next(page, "?q=")
+        with page.expect_request(re.compile(r"\?q=")):
+            page.get_by_label("Search").fill(code)
+        with page.expect_event("requestfailed"):
+            page.get_by_role("link", name=code, exact=True).click()
+        expect(page).to_have_url(f"{pages_of(system)}/ui/links/{code}")
+
+
+def test_no_search_starts_while_another_page_is_loading(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    urls: list[str] = []
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        held = hold_next(page, f"/ui/links/{code}")
+        page.on("request", lambda request: urls.append(request.url))
+        page.get_by_role("link", name=code, exact=True).click()
+        page.get_by_label("Search").press("Enter")
+        release(page, held)
+        expect(page).to_have_url(f"{pages_of(system)}/ui/links/{code}")
+    assert not [url for url in urls if "?q=" in url]
+
+
+def test_text_that_is_typed_while_saving_is_kept(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?period=30d")
+        held = hold_next(page, f"/ui/links/{code}")
+        page.get_by_label("Title").fill("Saved title")
+        page.keyboard.press("Enter")
+        page.get_by_label("Note").fill("Typed later")
+        release(page, held)
+        expect(page.get_by_role("heading", level=1)).to_have_text("Saved title")
+        expect(page.get_by_label("Note")).to_have_value("Typed later")
+        expect(page.locator(".saved")).to_have_count(0)
+        expect(page.get_by_role("link", name="30 days")).to_have_attribute("aria-current", "true")
