@@ -75,6 +75,7 @@ async def test_among_many_links_a_link_enters_the_ranking_within_a_minute(
         code, count = re.findall(r'<a href="/ui/links/(\w+)">[^<]*</a></th><td>(\d+)', page.text)[0]
         return code, count
 
+    await shorten(campaign, "https://example.com/", code="new")
     await stats.record([access_event(f"link{n}", 1000 + n, clock.at) for n in range(300)])
     assert await most_clicked() == ("fox", "3")
     await stats.record([access_event(code, 2000 + n, clock.at) for n, code in enumerate(["fox", *["new"] * 9])])
@@ -165,6 +166,24 @@ async def test_a_refresh_includes_links_that_got_the_tag_after_the_page_was_open
     assert figures(await campaign.get(path))["Clicks by people"] == "2"
     await campaign.post("/ui/change", data={"action": "add_tag", "tag": "pets", "code": "fox"})
     assert figures(await campaign.get(path, headers=REFRESH))["Clicks by people"] == "5"
+
+
+async def test_a_deleted_link_among_the_most_clicked_is_marked_and_not_linked(campaign: httpx.AsyncClient) -> None:
+    await campaign.post("/ui/change", data={"action": "delete", "code": "fox"})
+    page = await campaign.get("/ui/clicks")
+    assert "fox (deleted)" in text_of(page)
+    assert ("/ui/links/fox" in page.text, "/ui/links/dog" in page.text) == (False, True)
+
+
+async def test_the_name_of_a_download_contains_a_japanese_tag(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", tags="春")
+    response = await browser.get("/ui/tags/春?period=today&csv=clicks")
+    assert response.headers["Content-Disposition"].startswith("attachment; filename*=UTF-8''%E6%98%A5_clicks_")
+
+
+async def test_the_form_for_other_dates_keeps_the_filter(campaign: httpx.AsyncClient) -> None:
+    page = await campaign.get("/ui/clicks?period=7d&source=direct")
+    assert '<input type="hidden" name="source" value="direct">' in page.text
 
 
 async def test_pages_appear_while_the_counts_are_slow(

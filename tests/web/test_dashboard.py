@@ -398,13 +398,31 @@ async def test_bots_are_counted_apart(browser: httpx.AsyncClient, stats: SqliteA
     assert "1 click " in text_of(await browser.get("/ui"))
 
 
+@pytest.mark.parametrize(
+    ("typed", "target"),
+    [
+        ("https://example.com/wiki/Breakin'", "https://example.com/wiki/Breakin'"),
+        (" 'https://example.com/a' ", "https://example.com/a"),
+        ("<example.com/a>", "https://example.com/a"),
+        ("„https://example.com/a“", "https://example.com/a"),
+    ],
+)
+async def test_only_quotes_around_a_url_are_removed(
+    browser: httpx.AsyncClient, links: Links, typed: str, target: str
+) -> None:
+    await shorten(browser, typed, code="cat")
+    link = await links.resolver.find("cat")
+    assert link is not None
+    assert link.target == target
+
+
 async def test_settings_can_be_changed(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     browser.cookies.set("timezone", "Europe/Berlin")
     response = await save(
         browser, "cat", url="https://other.example/", title="New", expires_at="2030-06-01T12:00", enabled=""
     )
-    assert response.headers["Location"] == "/ui/links/cat?saved=1#saved"
+    assert response.headers["Location"] == "/ui/links/cat?period=today&saved=1#saved"
     link = await links.resolver.find("cat")
     assert link is not None
     assert (link.target, link.title, link.enabled) == ("https://other.example/", "New", False)
@@ -660,7 +678,7 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
     await shorten(browser, "https://example.com/", code="cat")
     await follow(stats, clock, GERMAN, LOCAL, GERMAN)
     countries = await browser.get("/ui/links/cat?csv=country")
-    assert countries.headers["content-disposition"] == 'attachment; filename="cat_country_2026-11-23_2026-11-23.csv"'
+    assert countries.headers["content-disposition"].endswith("''cat_country_2026-11-23_2026-11-23.csv")
     assert countries.text.splitlines() == ["\ufeffcountry,clicks", "DE,2", "unknown,1"]
     hours = (await browser.get("/ui/links/cat?period=today&csv=clicks")).text.splitlines()
     assert (hours[0], hours[11]) == ("\ufeffhour,clicks,period_before", "2026-11-23 10:00,3,0")

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
 from itertools import islice
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode
 
 from starlette.datastructures import QueryParams
 from starlette.responses import Response
@@ -282,7 +282,7 @@ class ClicksReader:
         else:
             raise NotFound(Message("There is no such table."))
         name = f"{''.join(filter(str.isalnum, name))[:40]}_{content}_{clicks.period.start}_{clicks.last_day}.csv"
-        headers = {"Content-Disposition": f'attachment; filename="{name.encode("ascii", "ignore").decode()}"'}
+        headers = {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
         return Response(
             _BYTE_ORDER_MARK + to_csv({"items": rows}, [content, "clicks"]), headers=headers, media_type="text/csv"
         )

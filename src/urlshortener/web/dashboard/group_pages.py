@@ -131,12 +131,12 @@ class GroupPages:
         )
 
     async def _find_titles(self, principal: Principal, clicks: Clicks | None) -> Mapping[str, str | None]:
-        """Return the titles of the most clicked links, by code. Deleted links have none."""
+        """Return the titles of the most clicked links, by code. Deleted links are left out."""
         if not clicks or not clicks.top_links:
             return {}
         codes = tuple(clicks.top_links)
         page = await self._links.list(principal, len(codes), None, LinkFilter(codes=codes))
-        return dict.fromkeys(codes) | {link.code: link.title for link in page.links}
+        return {link.code: link.title for link in page.links}
 
 
 def _can_defer(request: Request, view: View) -> bool:

@@ -14,6 +14,7 @@ from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
 from urlshortener.web.translation import translate
 
+_QUOTES = "<>\"'“”„‘’"
 _BEGINS_WITH_HOST = re.compile(r"[\w-]+(\.[\w-]+)+(:\d+)?([/?#]|$)")
 _LABELS = {
     "url": Message("The URL"),
@@ -122,7 +123,9 @@ def read_end(text: str, zone: tzinfo) -> datetime:
 
 def with_scheme(text: str) -> str:
     """Remove quotes around a URL, and add `https://` if it begins with a host: `example.com/page`."""
-    url = text.strip("<>\"'“”„‘’ ")
+    url = text.strip()
+    if url.startswith(tuple(_QUOTES)):  # otherwise, a quote at the end is a part of the URL: `/wiki/Breakin'`
+        url = url.strip(_QUOTES + " ")
     return f"https://{url}" if _BEGINS_WITH_HOST.match(url) else url
 
 
