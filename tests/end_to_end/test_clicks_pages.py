@@ -180,27 +180,6 @@ def test_a_person_follows_a_campaign_without_javascript(chromium: Browser, syste
         expect(page.get_by_role("heading", level=1)).to_have_text("Poster")
 
 
-def test_the_clicks_of_a_large_tag_are_loaded_after_its_page(chromium: Browser, system: System) -> None:
-    codes = [create_link(system, tags=["catalogue"]) for _ in range(41)]
-    click(system, codes[0])
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        open_clicks(page, system, f"/ui/links/{codes[0]}", 1)
-        request_for_clicks = "**/ui/tags/catalogue?period=30d*"
-        page.route(request_for_clicks, lambda route: route.fulfill(status=204))
-        page.goto(pages_of(system) + "/ui/tags/catalogue")
-        page.get_by_label("Update the numbers").uncheck()
-        expect(page.get_by_text("Adding up the clicks on 41 links")).to_be_visible()
-        found = Axe().run(page)
-        assert found.violations_count == 0, found.generate_report()
-        page.unroute(request_for_clicks)
-        expect(clicks_by_people(page)).to_have_text("1", timeout=20_000)  # the request is repeated
-        with page.expect_request(lambda request: request.url.endswith("=7d") and "hx-target" in request.headers):
-            page.get_by_role("link", name="7 days").click()
-        expect(page.get_by_role("progressbar")).to_have_count(0)
-        expect(clicks_by_people(page)).to_have_text("1")
-
-
 def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system: System) -> None:
     code = create_link(system, tags=["town fair"])
     click(system, code)

@@ -189,7 +189,7 @@ class FakeLinkRepository:
     async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
         raise NotImplementedError
 
-    async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
+    async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
         """Only filters by tag."""
         await self._called("find_codes")
         tagged = [link for link in self.primary.values() if selection.tag in link.tags]

@@ -73,6 +73,7 @@ _DRIVERS = {
         "analytics.delayed_clicks",
         "analytics.link_clicks",
         "analytics.link_spaces",
+        "analytics.tag_sums",
         "accounts.api_keys",
         "accounts.last_uses",
         "accounts.people",

@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import shutil
+import time
 import warnings
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
@@ -26,10 +27,12 @@ from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.access_record import Access
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.explanation import CountExplainer
+from urlshortener.analytics.link_groups import LinkGroups
 from urlshortener.analytics.link_spaces import LinkSpaces
 from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+from urlshortener.analytics.tag_sums import TagSums
 from urlshortener.database import sqlite
 from urlshortener.database.base import Database
 from urlshortener.database.sqlite import SqliteDatabase
@@ -40,6 +43,7 @@ from urlshortener.findings import Finding
 from urlshortener.links.resolver import LinkResolver
 from urlshortener.links.service import LinkService
 from urlshortener.links.sql_repository import SqlLinkRepository
+from urlshortener.links.tagged_links import TaggedLinks
 from urlshortener.principal import Role
 from urlshortener.server.readiness import Readiness
 from urlshortener.web.api.analytics import analytics_router
@@ -232,10 +236,10 @@ async def archive(migrated: Path, tmp_path: Path) -> AsyncIterator[DayArchive]:
 def open_analytics(
     stats: SqliteAnalytics, archive: DayArchive, resolve: Any, clock: Clock, database: Database | None = None
 ) -> Analytics:
-    """Open the analytics services. `database` is the links database, which only tests with several spaces need."""
-    service = AnalyticsService(
-        stats, archive, resolve, LinkSpaces(database or archive._database), now=clock, retention=RETENTION
-    )
+    """Open the analytics services. `database` is the links database, which only spaces and tags need."""
+    database = database or archive._database
+    groups = LinkGroups(stats, archive, TaggedLinks(SqlLinkRepository(database)), TagSums(database), time.monotonic)
+    service = AnalyticsService(stats, archive, resolve, LinkSpaces(database), groups, now=clock, retention=RETENTION)
 
     async def waiting() -> int:
         return 0
@@ -323,7 +327,7 @@ async def visitor(
 ) -> AsyncIterator[httpx.AsyncClient]:
     """A browser that has not signed in."""
     monkeypatch.setattr(clicks, "_MAX_SECONDS", 60.0)  # reading takes longer on a busy machine
-    analytics = open_analytics(stats, archive, links.resolver.resolve_exactly, clock)
+    analytics = open_analytics(stats, archive, links.resolver.resolve_exactly, clock, sessions._database)
     origin = PublicUrl(TrustedProxies(PROXIES), "")
 
     async def examine() -> Sequence[Finding]:

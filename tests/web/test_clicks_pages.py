@@ -9,11 +9,12 @@ import pytest
 
 from tests.web.conftest import RETENTION, Clock, access_event
 from tests.web.test_dashboard import figures, shorten, text_of
+from urlshortener.analytics import link_groups
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
-from urlshortener.web.dashboard import clicks, group_pages
+from urlshortener.web.dashboard import clicks
 
 REFRESH = {"HX-Request": "true"}
 
@@ -118,32 +119,10 @@ async def test_a_page_says_if_a_tag_has_too_many_links(
     campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "Only the" not in text_of(await campaign.get("/ui/tags/spring%20sale"))
-    monkeypatch.setattr(group_pages, "MAX_LINKS", 1)
-    monkeypatch.setattr(group_pages, "_KEPT_SECONDS", 0)
+    monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
     response = await campaign.get("/ui/tags/spring%20sale")
     assert "More than 1 links Only the 1 links with the most clicks are included" in text_of(response)
     assert figures(response)["Clicks by people"] == "18"
-
-
-@pytest.mark.parametrize(
-    ("cookies", "query", "loads_later"),
-    [
-        ({"timezone": "UTC"}, "period=today", True),
-        ({}, "period=today", False),
-        ({"timezone": "UTC"}, "period=today&why=1", False),
-        ({"timezone": "UTC"}, "from=2026-11-23&to=2026-11-23", False),
-    ],
-)
-async def test_only_a_browser_with_scripts_loads_the_clicks_of_a_large_tag_later_and_once_per_period(
-    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, cookies: dict[str, str], query: str, loads_later: bool
-) -> None:
-    monkeypatch.setattr(group_pages, "_MAX_LINKS_WITHOUT_DEFERRING", 1)
-    campaign.cookies.update(cookies)
-    await campaign.get("/ui/tags/spring%20sale?period=7d")
-    first, second = [await campaign.get(f"/ui/tags/spring%20sale?{query}") for _ in range(2)]
-    assert ("Adding up the clicks on 2 links" in text_of(first)) is loads_later
-    assert ("Clicks by people" in text_of(first)) is not loads_later
-    assert figures(second)["Clicks by people"] == "3"
 
 
 @pytest.mark.parametrize("path", ["/ui/links/cat", "/ui/tags/spring%20sale", "/ui/clicks"])

@@ -1,11 +1,12 @@
-"""Adds up the clicks on many links, for example on all links with a tag."""
+"""Adds up the clicks on the links with a tag (docs/decisions/0018-breakdowns.md)."""
 
 import asyncio
 import math
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from enum import IntEnum
+from itertools import zip_longest
+from typing import Protocol
 
 from urlshortener.analytics.access_record import DAYS_OPEN
 from urlshortener.analytics.day_archive import DayArchive, may_be_archived, read_daily_clicks
@@ -13,7 +14,6 @@ from urlshortener.analytics.day_record import (
     ALL_LINKS,
     BOTS,
     CLICKS,
-    LINK,
     NO_CLICKS,
     DayClicks,
     DayRecord,
@@ -22,102 +22,190 @@ from urlshortener.analytics.day_record import (
     only_quarter_hours,
 )
 from urlshortener.analytics.repository import AnalyticsRepository
+from urlshortener.analytics.tag_sums import DaySum, Detail, Sums, TagSums
 
 MAX_LINKS = 1_000
 """How many links a group may have."""
 
-_MAX_GROUPS = 8  # how many groups have their sums in memory; each may need a few hundred kilobytes
+_MIN_LINKS_TO_STORE = 30  # fewer links can be added up while the page is built
+_MAX_STORED_TAGS = 1_000
+# The longest period of a page has 30 days. It is compared with the totals of the previous 30 days, and with a part of
+# the last of them.
+_STORED_DAYS = 60
+_STORED_DAYS_IN_DETAIL = 31
+_MAX_IN_MEMORY = 8  # the sums of a tag may need a few megabytes
 _DAYS_PER_STEP = 4
 _CHECK_SECONDS = 2.0  # how often sums are checked for new clicks; in between, all parts of a page use the same sums
 
 
+class TagIndex(Protocol):
+    """Finds the links of the first space by their tags. Deleted links are left out. Raises StoreUnavailable."""
+
+    async def count_by_tag(self, limit: int) -> Mapping[str, int]:
+        """Return the number of links for each of the most used tags."""
+        ...
+
+    async def find_codes(self, tag: str, limit: int) -> Sequence[str]:
+        """Return the codes of the links with a tag, in any order."""
+        ...
+
+    async def find_most_clicked(self, tag: str, limit: int) -> Sequence[str]:
+        """Like `find_codes`, but choose the links with the most clicks. This may take a second."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class LinkGroup:
-    """Links whose clicks are added up."""
+    """The links with a tag whose clicks are added up."""
 
-    codes: tuple[str, ...]
-
-
-class Detail(IntEnum):
-    """What a sum must contain. Each level includes the previous ones, and takes longer to read."""
-
-    TOTALS = 1  # clicks, and clicks by bots
-    VALUES = 2  # clicks by source, country and so on, and by link
-    QUARTER_HOURS = 3
-
-
-@dataclass(frozen=True, slots=True)
-class _Sum:
-    record: DayRecord
-    detail: Detail
+    tag: str
+    codes: frozenset[str]
+    is_capped: bool = False  # more than MAX_LINKS links have the tag, and these have the most clicks
 
 
 @dataclass(slots=True)
-class _Sums:
-    by_day: dict[int, _Sum] = field(default_factory=dict)
-    all_clicks: Mapping[int, DayClicks] = field(default_factory=dict)  # of ALL_LINKS on open days, at the last check
+class _Entry:
+    """The sums of a tag in memory."""
+
+    sums: Sums
     next_check: float = -math.inf
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)  # so that requests at the same time read a day only once
 
 
 class LinkGroups:
-    """Adds up the records of the links in a group, separately for each day. The links must be in the first space.
+    """Adds up the records of the links in a group, separately for each day.
 
-    The sum of a day stays in memory until another click is counted for this day. So the first view of a group reads all
-    days, and the following ones usually read only the current day. `clock` returns seconds.
+    The sum of a day is reused until another click is counted for this day, or until the links change. `store` computes
+    the sums of past days in advance, so a page usually reads only the records of the current day. `clock` returns
+    seconds. Every method raises Unavailable if a database does not answer.
     """
 
-    def __init__(self, repository: AnalyticsRepository, archive: DayArchive, clock: Callable[[], float]) -> None:
+    def __init__(
+        self,
+        repository: AnalyticsRepository,
+        archive: DayArchive,
+        index: TagIndex,
+        stored: TagSums,
+        clock: Callable[[], float],
+    ) -> None:
         self._repository = repository
         self._archive = archive
+        self._index = index
+        self._stored = stored
         self._clock = clock
-        self._groups: OrderedDict[LinkGroup, _Sums] = OrderedDict()
+        self._entries: OrderedDict[str, _Entry] = OrderedDict()
+
+    async def find(self, tag: str) -> LinkGroup:
+        """Return the links with a tag. If there are too many, return those that `store` has chosen last."""
+        return await self._find(tag, (await self._entry(tag)).sums)
 
     async def days(self, group: LinkGroup, days: range, today: int, detail: Detail) -> Mapping[int, DayRecord]:
-        """Return the sums by day. Days that have been merged into months are not supported.
+        """Return the sums by day. Days that have been merged into months are not supported."""
+        sums = await self._sums(group, days, today, detail)
+        return {day: total.record for day, total in sums.by_day.items()}
 
-        With Detail.VALUES or higher, the key `7cat` is the number of clicks by people on the link `cat`.
+    async def clicks_by_link(self, group: LinkGroup, days: range, today: int) -> Mapping[str, int]:
+        """Return the clicks by people on these days by code, most clicks first. Links without clicks are left out."""
+        sums = await self._sums(group, days, today, Detail.VALUES)
+        clicks = map(sum, zip_longest(*(total.by_link for total in sums.by_day.values()), fillvalue=0))
+        counts = Counter(dict(zip(sums.codes, clicks, strict=False)))
+        return {code: count for code, count in counts.most_common() if count}
+
+    async def choose_stored_tags(self) -> Sequence[str]:
+        """Return the tags that have enough links to need `store`. Delete the stored sums of all other tags."""
+        counts = await self._index.count_by_tag(_MAX_STORED_TAGS)
+        tags = [tag for tag, links in counts.items() if links >= _MIN_LINKS_TO_STORE]
+        await self._stored.keep_only(tags)
+        return tags
+
+    async def store(self, tag: str, first_day: int, today: int) -> None:
+        """Update the stored sums of a tag for the past days, from `first_day` at the earliest.
+
+        Several replicas may do this at the same time.
         """
-        sums = self._sums_of(group)
+        sums = await self._stored.load(tag)
+        before = sums.codes, sums.is_capped, dict(sums.by_day)
+        days = range(max(first_day, today - _STORED_DAYS), today)
+        in_detail = days[-_STORED_DAYS_IN_DETAIL:]
+        await self._forget_changed_days(sums, today)
+        await self._set_links(sums, await self._find(tag, Sums()), today)
+        await self._fill(sums, in_detail, today, Detail.QUARTER_HOURS)
+        await self._fill(sums, days, today, Detail.TOTALS)
+        sums.by_day = {day: sums.by_day[day] if day in in_detail else _only_totals(sums.by_day[day]) for day in days}
+        if (sums.codes, sums.is_capped, sums.by_day) != before:
+            await self._stored.save(tag, sums)
+        self._entries.pop(tag, None)
+
+    async def _sums(self, group: LinkGroup, days: range, today: int, detail: Detail) -> Sums:
+        """Return the current sums of these days."""
+        entry = await self._entry(group.tag)
         days = days[: max(0, today + 2 - days.start)]  # the clock of a shortener may be ahead
-        async with sums.lock:
-            if self._clock() >= sums.next_check:
-                await self._forget_changed_days(sums, today)
-            missing = [day for day in days if day not in sums.by_day or sums.by_day[day].detail < detail]
-            for start in range(0, len(missing), _DAYS_PER_STEP):
-                step = missing[start : start + _DAYS_PER_STEP]
-                add_up = self._add_up_totals if detail is Detail.TOTALS else self._add_up_records
-                sums.by_day.update(await add_up(group.codes, range(step[0], step[-1] + 1), today, detail))
-            return {day: sums.by_day[day].record for day in days}
+        async with entry.lock:
+            if self._clock() >= entry.next_check:
+                await self._forget_changed_days(entry.sums, today)
+                entry.next_check = self._clock() + _CHECK_SECONDS
+            await self._set_links(entry.sums, group, today)
+            await self._fill(entry.sums, days, today, detail)
+            return Sums(entry.sums.codes, by_day={day: entry.sums.by_day[day] for day in days})
 
-    def _sums_of(self, group: LinkGroup) -> _Sums:
-        sums = self._groups.setdefault(group, _Sums())
-        self._groups.move_to_end(group)
-        if len(self._groups) > _MAX_GROUPS:
-            self._groups.popitem(last=False)
-        return sums
+    async def _entry(self, tag: str) -> _Entry:
+        if tag not in self._entries:
+            sums = await self._stored.load(tag)
+            self._entries.setdefault(tag, _Entry(sums))  # another request may have been faster
+        self._entries.move_to_end(tag)
+        if len(self._entries) > _MAX_IN_MEMORY:
+            self._entries.popitem(last=False)
+        return self._entries[tag]
 
-    async def _forget_changed_days(self, sums: _Sums, today: int) -> None:
+    async def _find(self, tag: str, known: Sums) -> LinkGroup:
+        codes = await self._index.find_codes(tag, MAX_LINKS + 1)
+        if len(codes) <= MAX_LINKS:
+            return LinkGroup(tag, frozenset(codes))
+        chosen = known.codes if known.is_capped else await self._index.find_most_clicked(tag, MAX_LINKS)
+        return LinkGroup(tag, frozenset(chosen), is_capped=True)
+
+    async def _forget_changed_days(self, sums: Sums, today: int) -> None:
         """Forget the sums of the days on which the clicks on all links have changed since the last check."""
         open_days = range(today - DAYS_OPEN.days - 1, today + 2)
         found = (await self._repository.clicks_by_day([ALL_LINKS], open_days[0], open_days[-1])).get(ALL_LINKS, {})
         before, now = sums.all_clicks, {day: found.get(day, NO_CLICKS) for day in open_days}
         # A day that has been closed since then is only in `before`, so it is read once more.
         sums.by_day = {day: total for day, total in sums.by_day.items() if before.get(day) == now.get(day)}
-        sums.all_clicks, sums.next_check = now, self._clock() + _CHECK_SECONDS
+        sums.all_clicks = now
 
-    async def _add_up_totals(self, codes: Sequence[str], days: range, today: int, detail: Detail) -> Mapping[int, _Sum]:
+    async def _set_links(self, sums: Sums, group: LinkGroup, today: int) -> None:
+        """Change the links of the sums. If links are only added, keep the days on which these have no clicks."""
+        if not group.codes.issuperset(sums.codes):
+            sums.codes, sums.by_day = (), {}
+        added = sorted(group.codes.difference(sums.codes))
+        if added and sums.by_day:
+            days = range(min(sums.by_day), max(sums.by_day) + 1)
+            found = await read_daily_clicks(self._repository, self._archive, added, days, today)
+            changed = {day for by_day in found.values() for day in by_day}
+            sums.by_day = {day: total for day, total in sums.by_day.items() if day not in changed}
+        sums.codes, sums.is_capped = (*sums.codes, *added), group.is_capped
+
+    async def _fill(self, sums: Sums, days: range, today: int, detail: Detail) -> None:
+        """Add up the days that are missing, or that have too little detail."""
+        add_up = self._add_up_totals if detail is Detail.TOTALS else self._add_up_records
+        missing = [day for day in days if day not in sums.by_day or sums.by_day[day].detail < detail]
+        for step in _steps(missing):
+            sums.by_day.update(await add_up(sums.codes, step, today, detail))
+
+    async def _add_up_totals(
+        self, codes: Sequence[str], days: range, today: int, detail: Detail
+    ) -> Mapping[int, DaySum]:
         links = (await read_daily_clicks(self._repository, self._archive, codes, days, today)).values()
-        return {day: _Sum(_totals([link[day] for link in links if day in link]), detail) for day in days}
+        return {day: DaySum(_totals([link[day] for link in links if day in link]), detail) for day in days}
 
     async def _add_up_records(
         self, codes: Sequence[str], days: range, today: int, detail: Detail
-    ) -> Mapping[int, _Sum]:
+    ) -> Mapping[int, DaySum]:
         if not may_be_archived(days.start, today):  # only the archive stores quarter-hours separately
             detail = Detail.QUARTER_HOURS
         sums = {}
         for day, records in (await self._read(codes, days, today, detail is Detail.QUARTER_HOURS)).items():
-            sums[day] = _Sum(_add_up(records), detail)
+            sums[day] = _add_up([records.get(code, {}) for code in codes], detail)
             await asyncio.sleep(0)  # so that other tasks can run in between
         return sums
 
@@ -142,13 +230,28 @@ class LinkGroups:
         return records
 
 
+def _steps(days: Sequence[int]) -> Sequence[range]:
+    """Split sorted days into short ranges of consecutive days."""
+    steps: list[range] = []
+    for day in days:
+        if steps and steps[-1].stop == day and len(steps[-1]) < _DAYS_PER_STEP:
+            steps[-1] = range(steps[-1].start, day + 1)
+        else:
+            steps.append(range(day, day + 1))
+    return steps
+
+
+def _only_totals(total: DaySum) -> DaySum:
+    return DaySum({key: total.record.get(key, 0) for key in (CLICKS, BOTS)}, Detail.TOTALS)
+
+
 def _totals(clicks: Collection[DayClicks]) -> DayRecord:
     return {CLICKS: sum(each.clicks for each in clicks), BOTS: sum(each.bots for each in clicks)}
 
 
-def _add_up(records: Mapping[str, DayRecord]) -> DayRecord:
+def _add_up(records: Sequence[DayRecord], detail: Detail) -> DaySum:
     total: dict[str, int] = {}
-    for record in records.values():
+    for record in records:
         add_numbers(total, record)
-    by_link = {LINK + code: record.get(CLICKS, 0) - record.get(BOTS, 0) for code, record in records.items()}
-    return {**merge([total]), **by_link, **only_quarter_hours(total)}
+    by_link = tuple(record.get(CLICKS, 0) - record.get(BOTS, 0) for record in records)
+    return DaySum({**merge([total]), **only_quarter_hours(total)}, detail, by_link)

@@ -1,11 +1,12 @@
 """Background jobs of the analytics service.
 
-They copy totals and move closed days to the links database, delete expired data, reload locations and report missing
-events.
+They copy totals and move closed days to the links database, add up the clicks for tags, delete expired data, reload
+locations and report missing events.
 """
 
 import asyncio
 import contextlib
+import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import date, datetime, timedelta
@@ -13,6 +14,7 @@ from datetime import date, datetime, timedelta
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.link_clicks import LinkClicks
+from urlshortener.analytics.link_groups import LinkGroups
 from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.repository import AnalyticsRepository, Gap
 from urlshortener.errors import StoreUnavailable, Unavailable
@@ -20,6 +22,9 @@ from urlshortener.telemetry import COUNTS_MISSING, LOG
 
 _CLEAN_UP_SECONDS = 300.0
 _ARCHIVE_SECONDS = 3600.0
+_FIRST_SUM_SECONDS = 30.0  # right after the start, filling the link cache is more urgent
+_SUM_SECONDS = 3600.0
+_PAUSE_BETWEEN_TAGS_SECONDS = 0.05
 _SAVE_SECONDS = 60.0
 _LINKS_PER_STEP = 500  # a step of this size blocks other tasks for a few milliseconds
 _STEPS_PER_RUN = 20
@@ -63,6 +68,30 @@ async def archive_days(repository: AnalyticsRepository, archive: DayArchive, tod
     # Move records a day early. If an interrupted move were repeated after the merge, they would be counted twice.
     await repository.move_closed_days(archive.save, may_keep_from=oldest + 1)
     await archive.clean_up(today, retention)
+
+
+async def store_tag_sums_regularly(groups: LinkGroups, today: Callable[[], date], retention: Retention) -> None:
+    """Every hour, update the stored sums of the tags with many links, until cancelled."""
+    await asyncio.sleep(_FIRST_SUM_SECONDS)
+    while True:
+        try:
+            await store_tag_sums(groups, today, retention)
+        except Unavailable:
+            LOG.info("tag_sums_postponed")
+        await asyncio.sleep(_SUM_SECONDS)
+
+
+async def store_tag_sums(groups: LinkGroups, today: Callable[[], date], retention: Retention) -> None:
+    """Update the stored sums. If this fails for one tag, continue with the next one."""
+    started, tags = time.monotonic(), await groups.choose_stored_tags()
+    for tag in tags:
+        try:
+            await groups.store(tag, day_number(retention.first_single_day(today())), day_number(today()))
+        except Unavailable:
+            LOG.info("tag_sums_postponed")
+        await asyncio.sleep(_PAUSE_BETWEEN_TAGS_SECONDS)
+    if tags:
+        LOG.info("tag_sums_updated", extra={"tags": len(tags), "seconds": round(time.monotonic() - started, 1)})
 
 
 async def save_clicks_regularly(

@@ -1,11 +1,11 @@
 """Reads access counts, for the API and the pages."""
 
 import asyncio
-import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta, tzinfo
+from itertools import islice
 
 from urlshortener.analytics.access_record import date_of, day_number, day_of, quarter_hours_between
 from urlshortener.analytics.day_archive import DayArchive, Retention, may_be_archived, next_month, read_daily_clicks
@@ -25,9 +25,10 @@ from urlshortener.analytics.day_record import (
     sum_records,
 )
 from urlshortener.analytics.dimensions import DIMENSIONS
-from urlshortener.analytics.link_groups import Detail, LinkGroup, LinkGroups
+from urlshortener.analytics.link_groups import LinkGroup, LinkGroups
 from urlshortener.analytics.link_spaces import LinkSpaces
 from urlshortener.analytics.repository import AnalyticsRepository, LinkStats, StatsPage
+from urlshortener.analytics.tag_sums import Detail
 from urlshortener.analytics.time_series import (
     Buckets,
     Interval,
@@ -84,7 +85,6 @@ class Breakdown:
     total: int  # clicks by people, with any value
     bots: int  # clicks by bots, which are not in `clicks`
     incomplete_days: Sequence[date]  # days whose breakdown lacks some clicks; a month is listed as its first day
-    links: Mapping[str, int]  # code -> clicks, most frequent first; only for a LinkGroup
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,6 +120,7 @@ class AnalyticsService:
         archive: DayArchive,
         resolve: Callable[[str], Awaitable[object | None]],
         spaces: LinkSpaces,
+        groups: LinkGroups,
         *,
         now: Callable[[], datetime],
         retention: Retention,
@@ -132,7 +133,7 @@ class AnalyticsService:
         self.now = now
         self._retention = retention
         self.zone = zone
-        self._groups = LinkGroups(repository, archive, time.monotonic)
+        self._groups = groups
         self._ranking: _Ranking | None = None
 
     # ---- spaces
@@ -201,6 +202,13 @@ class AnalyticsService:
         return {code: [by_day.get(day, NO_CLICKS) for day in day_numbers] for code, by_day in found.items()}
 
     # ---- periods
+
+    async def find_group(self, tag: str) -> LinkGroup:
+        """Return the links of the first space with a normalised tag, to read their clicks. Raises NotFound."""
+        group = await self._groups.find(tag)
+        if not group.codes:
+            raise NotFound(Message("No link has this tag."))
+        return group
 
     def period(self, start: date | None = None, end: date | None = None) -> Period:
         """Return the requested period, extended to whole months where days have been merged into months.
@@ -276,6 +284,11 @@ class AnalyticsService:
             clicks = {code: sum(day.clicks - day.bots for day in found.get(code, {}).values()) for code in codes}
         return {code: count for code, count in Counter(clicks).most_common() if count}
 
+    async def top_links_of(self, group: LinkGroup, period: Period, limit: int) -> Mapping[str, int]:
+        """Like `top_links`, for the links of a group."""
+        clicks = await self._groups.clicks_by_link(group, period.day_numbers, day_number(self.today))
+        return dict(islice(clicks.items(), limit))
+
     async def _top_codes(self, period: Period, limit: int) -> Sequence[str]:
         """Return the most clicked codes. A large ranking is cached, because open pages request it every few seconds."""
         last = self._ranking
@@ -302,9 +315,6 @@ class AnalyticsService:
             total[CLICKS] - total[BOTS],
             total[BOTS],
             _incomplete_days(records),
-            dict(
-                Counter({key[1:]: clicks for key, clicks in total.items() if key[0] == LINK and clicks}).most_common()
-            ),
         )
 
     async def value_series(

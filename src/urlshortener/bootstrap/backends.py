@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from urlshortener.analytics.link_spaces import LinkSpaces
     from urlshortener.analytics.redis import connection as redis_connection
     from urlshortener.analytics.redis.diagnostics import RedisHost, SentinelHost
+    from urlshortener.analytics.tag_sums import TagSums
     from urlshortener.database.base import Database
     from urlshortener.database.postgresql_connect import Servers
     from urlshortener.database.postgresql_diagnostics import DatabaseHost
@@ -143,6 +144,13 @@ def open_link_clicks(database: "Database") -> "LinkClicks":
     from urlshortener.analytics.link_clicks import LinkClicks  # noqa: PLC0415
 
     return LinkClicks(database)
+
+
+def open_tag_sums(database: "Database") -> "TagSums":
+    """Return the repository that stores the sums of the clicks for each tag in this database."""
+    from urlshortener.analytics.tag_sums import TagSums  # noqa: PLC0415
+
+    return TagSums(database)
 
 
 def open_link_spaces(database: "Database") -> "LinkSpaces":

@@ -2,8 +2,10 @@
 
 import asyncio
 import contextlib
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from datetime import date
 from functools import partial
 from typing import Any
 
@@ -18,10 +20,12 @@ from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.delayed_clicks import DelayedClicks
 from urlshortener.analytics.explanation import CountExplainer, count_waiting
 from urlshortener.analytics.link_clicks import LinkClicks
+from urlshortener.analytics.link_groups import LinkGroups
 from urlshortener.analytics.link_spaces import LinkSpaces
 from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.repository import AnalyticsRepository
 from urlshortener.analytics.service import AnalyticsService
+from urlshortener.analytics.tag_sums import TagSums
 from urlshortener.backoff import Backoff
 from urlshortener.bootstrap import backends
 from urlshortener.bootstrap.move import warn_about_unused_links
@@ -34,6 +38,7 @@ from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.resolver import LinkResolver
 from urlshortener.links.service import LinkService
+from urlshortener.links.tagged_links import TaggedLinks
 from urlshortener.server.loop_delay import measure_loop_delay
 from urlshortener.server.readiness import Readiness
 from urlshortener.settings import Settings
@@ -59,6 +64,7 @@ class Stores:
     day_archive: DayArchive
     link_clicks: LinkClicks
     link_spaces: LinkSpaces
+    tag_sums: TagSums
     delayed_clicks: DelayedClicks
 
 
@@ -75,6 +81,7 @@ def open_stores(command: str, settings: Settings) -> Stores:
         day_archive=backends.open_day_archive(database),
         link_clicks=backends.open_link_clicks(database),
         link_spaces=backends.open_link_spaces(database),
+        tag_sums=backends.open_tag_sums(database),
         delayed_clicks=backends.open_delayed_clicks(database),
     )
 
@@ -104,7 +111,7 @@ class Services:
             allowed_schemes=settings.allowed_schemes,
             blocked_domains=blocked_domains,
         )
-        self.analytics = _analytics(stores, self.resolver, settings)
+        self.analytics: AnalyticsService | None = None
         self.explainer: CountExplainer | None = None
         self.locations = Locations(settings.geo_database if stores.analytics is not None else None)
         readiness.checks["links"] = lambda: _state(self.resolver.is_listening)
@@ -120,7 +127,19 @@ class Services:
             )
         if stores.analytics is not None:
             analytics, source = stores.analytics, backends.open_source(settings, stores.spool)
-            locations, zone = self.locations, settings.timezone
+            locations, zone, retention = self.locations, settings.timezone, _retention(settings)
+            archive = stores.day_archive
+            groups = LinkGroups(analytics, archive, TaggedLinks(stores.links), stores.tag_sums, time.monotonic)
+            self.analytics = AnalyticsService(
+                analytics,
+                archive,
+                self.resolver.resolve_exactly,
+                stores.link_spaces,
+                groups,
+                now=utc_now,
+                retention=retention,
+                zone=zone,
+            )
             reader = AccessReader(locations, zone, stores.link_spaces.of_events)
             consumer = AccessConsumer(source, analytics, reader, utc_now)
             readiness.checks["events"] = lambda: _state(source.is_connected)
@@ -130,18 +149,20 @@ class Services:
                 "counting": consumer.run,
                 "spaces": stores.link_spaces.check_regularly,
                 "locations": lambda: maintenance.reload_locations_regularly(locations),
-                "archive": lambda: maintenance.archive_days_regularly(
-                    analytics, stores.day_archive, lambda: utc_now().astimezone(zone).date(), _retention(settings)
-                ),
+                "archive": lambda: maintenance.archive_days_regularly(analytics, archive, self._today, retention),
+                "tag sums": lambda: maintenance.store_tag_sums_regularly(groups, self._today, retention),
                 "link clicks": lambda: maintenance.save_clicks_regularly(
                     analytics, stores.link_clicks, consumer.counted_codes
                 ),
                 "purged links": lambda: maintenance.delete_purged_clicks_regularly(
-                    stores.links.find_purged, (analytics, stores.day_archive, stores.link_clicks), utc_now
+                    stores.links.find_purged, (analytics, archive, stores.link_clicks), utc_now
                 ),
                 "tidy": lambda: maintenance.clean_up_regularly(analytics, utc_now),
                 "reconcile": lambda: maintenance.report_gaps_regularly(analytics),
             }
+
+    def _today(self) -> date:
+        return utc_now().astimezone(self._settings.timezone).date()
 
     def _explainer(self, analytics: AnalyticsRepository, source: EventSource, readiness: Readiness) -> CountExplainer:
         spool = self._stores.spool
@@ -204,20 +225,6 @@ def _resolver(stores: Stores, settings: Settings) -> LinkResolver:
         cache_max_bytes=settings.cache_max_bytes,
         warm_links=settings.cache_warm_links,
         stale_max=settings.stale_max,
-    )
-
-
-def _analytics(stores: Stores, resolver: LinkResolver, settings: Settings) -> AnalyticsService | None:
-    if stores.analytics is None:
-        return None
-    return AnalyticsService(
-        stores.analytics,
-        stores.day_archive,
-        resolver.resolve_exactly,
-        stores.link_spaces,
-        now=utc_now,
-        retention=_retention(settings),
-        zone=settings.timezone,
     )
 
 

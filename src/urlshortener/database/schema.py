@@ -313,6 +313,15 @@ link_clicks = Table(
 Index("link_clicks_most", link_clicks.c.clicks, link_clicks.c.code)
 Index("link_clicks_latest", link_clicks.c.last_click_at, link_clicks.c.code)
 
+# The clicks of past days on the links with a tag, for the first space (analytics/tag_sums.py).
+tag_sums = Table(
+    "tag_sums",
+    metadata,
+    Column("tag", Bytewise, nullable=False),
+    Column("sums", Text(), nullable=False),  # JSON
+    PrimaryKeyConstraint("tag", name="tag_sums_pkey"),
+)
+
 # The number of clicks that each process cannot send to RabbitMQ at the moment (analytics/delayed_clicks.py).
 delayed_clicks = Table(
     "delayed_clicks",

@@ -179,8 +179,8 @@ class LinkRepository(Protocol):
         """
         ...
 
-    async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
-        """Return the codes of the links that match the filter, in any order, but at most `limit`."""
+    async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
+        """Return the codes of the links that match the filter, but at most `limit`. Without `sort`, in any order."""
         ...
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:

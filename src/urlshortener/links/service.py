@@ -370,14 +370,6 @@ class LinkService:
         principal.require(Role.VIEWER)
         return await self._repository.clicks([link.code for link in links])
 
-    async def find_codes(self, principal: Principal, selection: LinkFilter, limit: int) -> Sequence[str]:
-        """Like `list`, but return only the codes, in any order. This is much faster for hundreds of links."""
-        principal.require(Role.VIEWER)
-        selection = self._check_filter(principal, selection)
-        with timeout_as_unavailable():
-            async with asyncio.timeout(PAGE_SECONDS):
-                return await self._repository.find_codes(selection, limit)
-
     async def count(self, principal: Principal, selection: LinkFilter = ALL, limit: int | None = None) -> int:
         """Return how many links match a filter, but at most `limit`. Raises InvalidParameter for an invalid filter."""
         principal.require(Role.VIEWER)

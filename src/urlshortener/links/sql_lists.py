@@ -130,8 +130,8 @@ class SqlLinkLists:
                 rows = [*rows, *await self._read(part.select_links(conditions, missing), is_fast=is_fast)]
         return rows
 
-    async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
-        query = ListQuery([links.c.code], self._conditions(selection), limit, is_sorted=False)
+    async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
+        query = ListQuery([links.c.code], self._conditions(selection), limit, sort or CREATED, is_sorted=bool(sort))
         return [row[0] for row in await self._list(query)]
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:

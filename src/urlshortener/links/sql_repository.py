@@ -400,8 +400,8 @@ class SqlLinkRepository:
         page = await self._lists.page(limit, after, selection, sort)
         return LinkPage(_safe(page.links), page.next)
 
-    async def find_codes(self, selection: LinkFilter, limit: int) -> Sequence[str]:
-        return await self._lists.find_codes(selection, limit)
+    async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
+        return await self._lists.find_codes(selection, limit, sort)
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
         return await self._lists.count(selection, limit)

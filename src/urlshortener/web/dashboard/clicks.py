@@ -8,7 +8,6 @@ import dataclasses
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
-from itertools import islice
 from urllib.parse import quote, urlencode
 
 from starlette.datastructures import QueryParams
@@ -210,7 +209,7 @@ class ClicksReader:
             self._read_series(view, subject, interval, period, before),
             self._analytics.breakdown(subject, period),
             _nothing() if link is None else self._analytics.get(link),
-            self._analytics.top_links(period, TOP_LINKS) if subject == ALL_LINKS else _nothing(),
+            self._top_links(subject, period),
         )
         first_day = self._first_day_of_graph(view)
         is_shortened = period.start < first_day
@@ -222,11 +221,16 @@ class ClicksReader:
             _by_month(series, self._analytics.zone) if len(series.buckets) > _MAX_BARS else series,
             self._analytics.zone,
             breakdown,
-            top_links or dict(islice(breakdown.links.items(), TOP_LINKS)),
+            top_links,
             self._locations.attribution,
             _total_of(breakdown, view.value) if is_shortened else sum(count for _, count in series.buckets),
             first_day if is_shortened else None,
         )
+
+    async def _top_links(self, subject: str | LinkGroup, period: Period) -> Mapping[str, int]:
+        if isinstance(subject, LinkGroup):
+            return await self._analytics.top_links_of(subject, period, TOP_LINKS)
+        return await self._analytics.top_links(period, TOP_LINKS) if subject == ALL_LINKS else {}
 
     def _first_day_of_graph(self, view: View) -> date:
         """Return the first day that the graph can show. Earlier clicks are only kept as sums."""

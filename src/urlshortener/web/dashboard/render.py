@@ -165,11 +165,6 @@ def reader_zone(request: Request) -> tzinfo:
         return UTC
 
 
-def has_run_script(request: Request) -> bool:
-    """Whether the browser has run script.js on an earlier page."""
-    return "timezone" in request.cookies
-
-
 def count_links(count: int) -> str:
     return plural("%(num)s link", "%(num)s links", count)
 

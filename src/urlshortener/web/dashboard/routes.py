@@ -65,7 +65,7 @@ def dashboard_routes(
     """The routes below /ui. `systems` contains the name of each database and of the broker, for the page "Live"."""
     clicks = ClicksReader(analytics, explainer, locations)
     pages = LinkPages(links, analytics, clicks, public_url, now)
-    groups = GroupPages(links, clicks)
+    groups = GroupPages(links, analytics, clicks)
     changes = ChangePages(links, public_url, pages.show_failed_change, now)
     imports = ImportPages(links, public_url)
     keys = KeyPages(api_keys, public_url, now)

@@ -233,10 +233,7 @@ function isReading() {
 }
 
 // Refresh the clicks only while somebody looks at them, and not while this would disturb them.
-function mayRefresh() {
-  if (clicks().querySelector("progress")) return !document.hidden; // the clicks have not been loaded yet
-  return isUpdating() && !isReading() && !clicks().querySelector(":focus-visible");
-}
+const mayRefresh = () => isUpdating() && !isReading() && !clicks().querySelector(":focus-visible");
 
 document.addEventListener("htmx:beforeRequest", (event) => {
   if (event.target.id === "clicks" && !mayRefresh()) event.preventDefault();
@@ -387,7 +384,7 @@ document.addEventListener("htmx:afterSwap", (event) => {
 
 // Show errors without replacing the page, so that nothing typed there is lost.
 // During an outage, requests for clicks are repeated without a message.
-const loadsClicks = (element) => element.matches("#clicks, #clicks progress");
+const loadsClicks = (element) => element.id === "clicks";
 document.addEventListener("htmx:sendError", (event) => {
   if (!loadsClicks(event.target)) complain(texts().unreachable);
 });
@@ -420,7 +417,7 @@ if (history.state?.htmx && URL.canParse(loaded) && new URL(loaded).pathname === 
 const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
 const knownZone = () => document.cookie.match(/(?:^|; )timezone=([^;]*)/)?.[1] ?? "UTC";
 const zoneOfPage = knownZone();
-document.cookie = `timezone=${zone}; path=/ui; max-age=31536000; samesite=lax`; // also shows that scripts work
+document.cookie = `timezone=${zone}; path=/ui; max-age=31536000; samesite=lax`;
 if (knownZone() !== zoneOfPage) location.reload();
 
 // The page "Live"
