@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import random
+import re
 import sqlite3
 import time
 from collections.abc import Mapping, Sequence
@@ -20,6 +21,7 @@ from bench.harness.results import Goal
 from bench.harness.run import Run
 from bench.harness.services import Service
 from tests.end_to_end.systems import migrate
+from tests.local_servers.waiting import wait_until
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
 from urlshortener.analytics.repository import LinkCounts
@@ -30,9 +32,9 @@ from urlshortener.settings import Settings
 TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
     "A quarter of the links have clicks, and there are 256 tags with about 240 links each. The newest links and those "
-    "with the requested tags were followed on each of the last 60 days. In the first view of such a tag, a browser "
-    "requests the clicks after the page; without scripts, the page waits for them. Their sums then stay in memory. "
-    "`Updates` are the requests that an open page sends every few seconds. "
+    "with the requested tags were followed on each of the last 60 days. Their sums are stored in advance by an "
+    "hourly job, whose duration includes a pause of 50 ms after each tag. If a tag loses a link, the next view has "
+    "to add up all its days again. `Updates` are the requests that an open page sends every few seconds. "
     "`Different searches` are parts of the code, tags or target of random links. `Different views` combine such a "
     "search, the tag of a random link, a state and an order at random. Each of the other rows repeats one request. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
@@ -48,6 +50,8 @@ _UPDATES = 13  # of each open page, which takes about a minute
 _UPDATE_SECONDS = 5
 _TAGS = [f"campaign-{number:02x}" for number in range(20)]
 _TAG = _TAGS[0]
+_LARGE_TAG = "season"  # of all links with one of _TAGS
+_FIRST_VIEWS = 20
 _FAST_MS, _SLOW_MS = 50, 1_000
 _REQUESTS = {_FAST_MS: 40, _SLOW_MS: 20}
 _FILTERS = {
@@ -98,10 +102,12 @@ def measure(run: Run) -> None:
     _measure_all(run, "PostgreSQL", shortener, analytics, count)
     analytics.close()
     analytics = run.start(Service("analytics", settings), cores.LOAD)
+    _wait_for_tag_sums(run, "PostgreSQL, adding up all tags again", analytics)
     compare_redirects(run, "Two services", shortener, analytics, list(_pages(count).values()))
 
 
 def _measure_all(run: Run, database: str, api: Service, pages: Service, count: int) -> None:
+    _wait_for_tag_sums(run, f"{database}, adding up all tags for the first time", pages)
     for queries, limit in ((_FILTERS, _FAST_MS), (_ORDERS_AND_TOTALS, _SLOW_MS)):
         _measure(run, f"{database}, API", api, {name: f"/api/v1/urls?{q}" for name, q in queries.items()}, limit)
     _measure_searches(run, database, api, count)
@@ -109,6 +115,7 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
     _measure_views(run, database, api, pages, count)
     _measure_first_views(run, database, pages)
     _measure_updates(run, database, api, pages)
+    _measure_changed_tags(run, database, api, pages)
 
 
 def _measure_searches(run: Run, database: str, service: Service, count: int) -> None:
@@ -149,16 +156,36 @@ def _view_for(link: Mapping[str, Any], dice: random.Random) -> Mapping[str, str]
     return {name: value for name, value in parameters.items() if value and dice.random() < 0.5}
 
 
+def _wait_for_tag_sums(run: Run, name: str, service: Service) -> None:
+    """Wait for the job that runs soon after the start and then every hour, and add its duration."""
+
+    def durations() -> list[str]:
+        return re.findall(r"tag_sums_updated.*seconds\W+([\d.]+)", service.log_tail(1_000))
+
+    wait_until(lambda: bool(durations()), "the sums of all tags are stored", within_seconds=600, every_seconds=1)
+    run.figure(name, "s", [float(durations()[0])], scales=False)
+
+
 def _measure_first_views(run: Run, database: str, service: Service) -> None:
-    paths = [f"/ui/tags/{tag}" for tag in _TAGS[1:]]
+    """View more tags in turn than the service keeps in memory, so that each view is like the first."""
+    paths = [f"/ui/tags/{tag}" for tag in (_LARGE_TAG, *_TAGS[1:])]
     with signed_in(service.urls[0]) as client:
-        client.cookies["timezone"] = "UTC"  # as script.js does
-        page = p95_ms(client, paths)
-        client.headers["HX-Request"] = "true"
-        clicks = p95_ms(client, paths)
+        rounds = [[response_ms(client, path) for path in paths] for _ in range(run.scaled(_FIRST_VIEWS) + 1)]
     goal = Goal(_FAST_MS, less_is_better=True)
-    run.figure(f"{database}, first view of a tag: the page", "ms, p95", [page], goal=goal, scales=False)
-    run.figure(f"{database}, first view of a tag: the clicks", "ms, p95", [clicks], goal=goal, scales=False)
+    large, others = [each[0] for each in rounds], [took for each in rounds for took in each[1:]]
+    for name, times in (("a tag", others), ("a tag with 4,800 links", large)):
+        run.figure(f"{database}, first view of {name}", "ms, p95", [p95(times)], goal=goal, scales=False)
+
+
+def _measure_changed_tags(run: Run, database: str, api: Service, pages: Service) -> None:
+    """Remove a link from each tag. Then the stored sums cannot be used."""
+    with signed_in(api.urls[0]) as client:
+        for tag in _TAGS[1:]:
+            link = client.get("/api/v1/urls", params={"tag": tag, "limit": 1}).json()["items"][0]
+            client.patch(f"/api/v1/urls/{link['code']}", json={"tags": [_TAG]}).raise_for_status()
+    with signed_in(pages.urls[0]) as client:
+        took = p95_ms(client, [f"/ui/tags/{tag}" for tag in _TAGS[1:]])
+    run.figure(f"{database}, first view of a tag after it has lost a link", "ms, p95", [took], scales=False)
 
 
 def _measure_updates(run: Run, database: str, shortener: Service, pages: Service) -> None:
@@ -237,6 +264,7 @@ def _tags_and_totals(count: int) -> list[str]:
     """Return statements that work in both databases."""
     return [
         """UPDATE links SET tags = '["campaign-' || substr(code, 2, 2) || '"]' WHERE code < '1'""",
+        f"""UPDATE links SET tags = replace(tags, ']', ',"{_LARGE_TAG}"]') WHERE code < '0{len(_TAGS):02x}'""",
         """UPDATE links SET tags = '["shop"]' WHERE code >= '3' AND code < '5'""",
         """UPDATE links SET tags = '["unused"]' WHERE code >= '8' AND code < 'c'""",
         """UPDATE links SET tags = '["imported"]' WHERE id IN """
