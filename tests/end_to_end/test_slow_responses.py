@@ -79,3 +79,30 @@ def test_text_that_is_typed_while_saving_is_kept(chromium: Browser, system: Syst
         expect(page.get_by_label("Note")).to_have_value("Typed later")
         expect(page.locator(".saved")).to_have_count(0)
         expect(page.get_by_role("link", name="30 days")).to_have_attribute("aria-current", "true")
+
+
+def test_the_next_url_can_be_typed_while_a_link_is_created(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        held, field = hold_next(page, "/ui"), page.get_by_label("Shorten a link")
+        field.fill("example.com/first")
+        field.press("Enter")
+        field.fill("example.com/s")
+        page.keyboard.press("ArrowLeft")
+        release(page, held)
+        expect(page.get_by_label("New link")).to_contain_text("example.com/first")
+        page.keyboard.type("download")  # outside a field, `a` and `d` would select and disable all links
+        expect(field).to_have_value("example.com/downloads")
+
+
+def test_the_browser_asks_before_a_pending_form_is_cancelled(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        held = hold_next(page, "/ui")
+        page.get_by_label("Shorten a link").fill("example.com/pending")
+        page.keyboard.press("Enter")
+        page.on("dialog", lambda dialog: dialog.dismiss())
+        with page.expect_event("dialog"):
+            page.get_by_role("link", name="Links", exact=True).click()
+        release(page, held)
+        expect(page.get_by_label("New link")).to_contain_text("example.com/pending")

@@ -12,12 +12,14 @@ async function copy(text) {
     await navigator.clipboard.writeText(text);
     return true;
   } catch { // without TLS, browsers have no clipboard object
+    const focused = document.activeElement;
     const field = document.createElement("textarea");
     field.value = text;
     document.body.append(field);
     field.select();
     const isCopied = document.execCommand("copy");
     field.remove();
+    focused.focus();
     return isCopied;
   }
 }
@@ -66,22 +68,21 @@ document.addEventListener("click", (event) => {
 
 // ---- overlapping requests
 
-// A late response would replace the next page or its URL. So the page that was requested last cancels other requests.
+// A late response would replace the next page or its URL. So a page cancels all pending requests when it arrives.
 const pendingRequests = new Set();
+const isGet = (request) => request.requestConfig.verb === "get";
+const isSendingForm = () => ![...pendingRequests].every(isGet);
 
-function cancelRequests(shouldCancel) {
-  for (const request of pendingRequests) if (shouldCancel(request)) request.xhr.abort();
-}
-
-const isUpdate = ({ boosted, requestConfig }) => !boosted && requestConfig.verb === "get";
+// htmx does not update the URL if the link or form that requested a page is replaced before the page arrives.
+const disturbs = (request, page) => page.boosted && isGet(request) && request.target.contains(page.requestConfig.elt);
 
 document.addEventListener("htmx:beforeRequest", (event) => {
-  if ([...pendingRequests].some((request) => request.boosted) && isUpdate(event.detail)) event.preventDefault();
+  const { detail } = event;
+  if (!detail.boosted && [...pendingRequests].some((page) => disturbs(detail, page))) event.preventDefault();
 });
 
 document.addEventListener("htmx:beforeSend", ({ detail }) => {
-  // The steps of an import or of a bulk change continue for now, because the reader may decide to stay.
-  if (detail.boosted) cancelRequests((request) => request.boosted || isUpdate(request));
+  for (const request of pendingRequests) if (disturbs(request, detail)) request.xhr.abort();
   pendingRequests.add(detail);
   detail.xhr.addEventListener("readystatechange", () => {
     if (detail.xhr.readyState === XMLHttpRequest.DONE) pendingRequests.delete(detail);
@@ -89,7 +90,7 @@ document.addEventListener("htmx:beforeSend", ({ detail }) => {
 });
 
 document.addEventListener("htmx:afterSwap", ({ detail }) => {
-  if (detail.boosted) cancelRequests(() => true);
+  if (detail.boosted) for (const request of pendingRequests) request.xhr.abort();
 });
 
 // ---- unsaved input
@@ -103,7 +104,7 @@ function editedFields(form, textBefore = (field) => savedField(field)?.value) {
   return fields.filter((field) => textOf(field) !== (textBefore(field) ?? ""));
 }
 
-const hasUnsavedInput = () => editedFields(".settings").length > 0
+const hasUnsavedInput = () => editedFields(".settings").length > 0 || isSendingForm()
   || Boolean(document.querySelector(".cells, form progress") || document.getElementById("table")?.value);
 
 let mayDiscard = false;
@@ -127,23 +128,29 @@ addEventListener("popstate", (event) => {
 // Keep the input if htmx loads the same page again, for example with another period. Ask before it loads another page.
 const KEPT_FORM = ":is(.settings, .shorten)";
 let keptFields = [];
+let fieldInUse; // the kept field in which the reader is typing
 
 document.addEventListener("htmx:beforeSwap", (event) => {
   const { boosted, requestConfig, shouldSwap, xhr } = event.detail;
   if (!boosted || !shouldSwap) return;
   // If the form itself was sent, keep only what has been typed since then.
   if (requestConfig.elt.matches(KEPT_FORM)) keptFields = editedFields(KEPT_FORM, ({ name }) => requestConfig.formData.get(name));
-  else if (new URL(xhr.responseURL).pathname === location.pathname) keptFields = editedFields(KEPT_FORM);
+  else if (new URL(xhr.responseURL).pathname === location.pathname && !isSendingForm()) keptFields = editedFields(KEPT_FORM);
   else if (requestConfig.verb === "get" && hasUnsavedInput() && !confirm(texts().discard)) event.preventDefault();
+  fieldInUse = keptFields.find((field) => field === document.activeElement);
 });
 
 document.addEventListener("htmx:afterSwap", () => {
-  for (const { name, value, checked } of keptFields.splice(0)) {
+  for (const old of keptFields.splice(0)) {
+    const { name, value, checked, selectionStart, selectionEnd } = old;
     const field = document.querySelector(`${KEPT_FORM} [name=${name}]`);
     if (!field) continue;
     Object.assign(field, { value, checked });
     field.closest("details")?.setAttribute("open", "");
     field.dispatchEvent(new Event("input", { bubbles: true }));
+    if (old !== fieldInUse) continue;
+    field.focus();
+    if (selectionStart !== null) field.setSelectionRange(selectionStart, selectionEnd);
   }
 });
 
@@ -191,7 +198,7 @@ document.addEventListener("htmx:afterSettle", (event) => {
 });
 
 document.addEventListener("htmx:afterSettle", (event) => {
-  if (!event.detail.boosted) return;
+  if (!event.detail.boosted || fieldInUse) return; // outside the field, the next keys would be shortcuts
   const saved = document.getElementById("saved");
   // After Enter in a field, the result may be outside the window.
   (saved ?? document.querySelector(".settings .error"))?.scrollIntoView({ block: "nearest" });
@@ -401,7 +408,7 @@ function errorIn(xhr) {
   }
 }
 
-// Say once why the numbers have stopped, for example after the session has ended. Remove this when they continue.
+// Show once why updates fail, for example because the session has ended. Clear the message after a successful update.
 let clicksError = "";
 document.addEventListener("htmx:afterRequest", ({ target, detail: { xhr } }) => {
   if (!loadsClicks(target) || !xhr.status || xhr.status >= 500) return;
@@ -428,10 +435,9 @@ document.addEventListener("htmx:afterSwap", (event) => {
   if (event.target.id === "live") complain(""); // the service answers again
 });
 // If an update fails, the page must not go on showing that everything works.
-document.addEventListener("htmx:afterRequest", (event) => {
-  if (event.target.id !== "live" || event.detail.successful) return;
-  for (const value of event.target.querySelectorAll("dd")) {
-    value.textContent = event.target.dataset.unknown;
-    value.className = "";
-  }
-});
+for (const name of ["htmx:sendError", "htmx:responseError"]) {
+  document.addEventListener(name, ({ target }) => {
+    if (target.id !== "live") return;
+    for (const value of target.querySelectorAll("dd")) Object.assign(value, { textContent: target.dataset.unknown, className: "" });
+  });
+}
