@@ -174,6 +174,13 @@ async def test_sums_are_saved_only_if_they_have_changed(zoo: Zoo) -> None:
     assert sorted((await zoo.stored.load("pets")).by_day) == list(range(TODAY - 59, TODAY + 1))
 
 
+async def test_the_job_notices_late_clicks_on_other_links(zoo: Zoo) -> None:
+    await zoo.store()
+    await zoo.follow("owl", days_ago=2)
+    await zoo.store()
+    assert await zoo.days_read_by_view() == [TODAY]
+
+
 async def test_the_sums_of_a_tag_with_few_links_are_deleted(zoo: Zoo) -> None:
     await zoo.store()
     assert (await zoo.stored.load("pets")).codes == ("cat", "dog")
@@ -201,6 +208,7 @@ async def test_the_links_of_a_large_tag_are_chosen_when_its_sums_are_stored(
     zoo: Zoo, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
+    monkeypatch.setattr(link_groups, "_MIN_LINKS_TO_STORE", 1)
 
     async def follow(*codes: str) -> None:
         await zoo.follow(*codes, days_ago=1)
@@ -212,7 +220,11 @@ async def test_the_links_of_a_large_tag_are_chosen_when_its_sums_are_stored(
     assert (await zoo.groups.find("pets")).codes == {"cat"}
     await zoo.store()
     assert await zoo.view() == {TODAY - 1: 2}
+    await zoo.set_tags("fox", "pets")
     await zoo.set_tags("dog")
+    assert await zoo.view() == {TODAY - 1: 1}
+    await zoo.set_tags("fox")
+    await zoo.store()
     assert await zoo.groups.find("pets") == link_groups.LinkGroup("pets", frozenset({"cat"}), is_capped=False)
 
 

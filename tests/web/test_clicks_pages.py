@@ -11,7 +11,7 @@ from tests.web.conftest import RETENTION, Clock, access_event
 from tests.web.test_dashboard import figures, shorten, text_of
 from urlshortener.analytics import link_groups
 from urlshortener.analytics.access_record import day_number
-from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.web.dashboard import clicks
@@ -163,6 +163,15 @@ async def test_the_name_of_a_download_contains_a_japanese_tag(browser: httpx.Asy
 async def test_the_form_for_other_dates_keeps_the_filter(campaign: httpx.AsyncClient) -> None:
     page = await campaign.get("/ui/clicks?period=7d&source=direct")
     assert '<input type="hidden" name="source" value="direct">' in page.text
+
+
+async def test_the_page_of_a_tag_offers_no_period_whose_days_have_been_merged(
+    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Retention, "first_single_day", lambda _, today: today.replace(day=1))
+    page = await campaign.get("/ui/tags/pets")
+    assert figures(page)["Clicks by people"] == "14"
+    assert "period=30d" not in page.text
 
 
 async def test_pages_appear_while_the_counts_are_slow(

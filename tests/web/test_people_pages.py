@@ -14,7 +14,6 @@ from tests.web.conftest import Clock
 from tests.web.test_dashboard import text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
-from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.database.schema import memberships
 from urlshortener.principal import ADMIN, Role, admin_of
 from urlshortener.web import limits
@@ -188,9 +187,9 @@ async def test_each_role_may_open_exactly_its_pages(visitor: httpx.AsyncClient, 
 
 
 async def test_only_admins_see_live_counts_of_several_spaces(
-    visitor: httpx.AsyncClient, people: People, archive: DayArchive, clock: Clock
+    visitor: httpx.AsyncClient, people: People, clock: Clock
 ) -> None:
-    await ApiKeys(archive._database, clock).create(admin_of("team"), "a key", Role.VIEWER)
+    await ApiKeys(people._database, clock).create(admin_of("team"), "a key", Role.VIEWER)
     for role, status in {Role.EDITOR: 404, Role.ADMIN: 200}.items():
         await sign_in(visitor, people, role)
         assert (await visitor.get("/ui/live")).status_code == status

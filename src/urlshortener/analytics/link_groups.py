@@ -4,7 +4,7 @@ import asyncio
 import math
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 from typing import Protocol
 
@@ -47,6 +47,10 @@ class TagIndex(Protocol):
 
     async def find_codes(self, tag: str, limit: int) -> Sequence[str]:
         """Return the codes of the links with a tag, in any order."""
+        ...
+
+    async def select_tagged(self, tag: str, codes: Sequence[str]) -> Sequence[str]:
+        """Return those of these codes whose links have a tag."""
         ...
 
     async def find_most_clicked(self, tag: str, limit: int) -> Sequence[str]:
@@ -96,8 +100,12 @@ class LinkGroups:
         self._entries: OrderedDict[str, _Entry] = OrderedDict()
 
     async def find(self, tag: str) -> LinkGroup:
-        """Return the links with a tag. If there are too many, return those that `store` has chosen last."""
-        return await self._find(tag, (await self._entry(tag)).sums)
+        """Return the links with a tag. If there are too many, reuse the last selection while all of them have it."""
+        sums = (await self._entry(tag)).sums
+        codes = sums.codes
+        if sums.is_capped and len(await self._index.select_tagged(tag, codes)) == len(codes):
+            return LinkGroup(tag, frozenset(codes), is_capped=True)
+        return await self._choose_links(tag)
 
     async def days(self, group: LinkGroup, days: range, today: int, detail: Detail) -> Mapping[int, DayRecord]:
         """Return the sums by day. Days that have been merged into months are not supported."""
@@ -124,15 +132,16 @@ class LinkGroups:
         Several replicas may do this at the same time.
         """
         sums = await self._stored.load(tag)
-        before = sums.codes, sums.is_capped, dict(sums.by_day)
+        before = replace(sums, by_day=dict(sums.by_day))
         days = range(max(first_day, today - _STORED_DAYS), today)
         in_detail = days[-_STORED_DAYS_IN_DETAIL:]
         await self._forget_changed_days(sums, today)
-        await self._set_links(sums, await self._find(tag, Sums()), today)
+        await self._set_links(sums, await self._choose_links(tag), today)
         await self._fill(sums, in_detail, today, Detail.QUARTER_HOURS)
         await self._fill(sums, days, today, Detail.TOTALS)
         sums.by_day = {day: sums.by_day[day] if day in in_detail else _only_totals(sums.by_day[day]) for day in days}
-        if (sums.codes, sums.is_capped, sums.by_day) != before:
+        sums.all_clicks = {day: clicks for day, clicks in sums.all_clicks.items() if day < today}
+        if sums != before:
             await self._stored.save(tag, sums)
         self._entries.pop(tag, None)
 
@@ -157,12 +166,11 @@ class LinkGroups:
             self._entries.popitem(last=False)
         return self._entries[tag]
 
-    async def _find(self, tag: str, known: Sums) -> LinkGroup:
+    async def _choose_links(self, tag: str) -> LinkGroup:
         codes = await self._index.find_codes(tag, MAX_LINKS + 1)
         if len(codes) <= MAX_LINKS:
             return LinkGroup(tag, frozenset(codes))
-        chosen = known.codes if known.is_capped else await self._index.find_most_clicked(tag, MAX_LINKS)
-        return LinkGroup(tag, frozenset(chosen), is_capped=True)
+        return LinkGroup(tag, frozenset(await self._index.find_most_clicked(tag, MAX_LINKS)), is_capped=True)
 
     async def _forget_changed_days(self, sums: Sums, today: int) -> None:
         """Forget the sums of the days on which the clicks on all links have changed since the last check."""
@@ -187,16 +195,16 @@ class LinkGroups:
 
     async def _fill(self, sums: Sums, days: range, today: int, detail: Detail) -> None:
         """Add up the days that are missing, or that have too little detail."""
-        add_up = self._add_up_totals if detail is Detail.TOTALS else self._add_up_records
         missing = [day for day in days if day not in sums.by_day or sums.by_day[day].detail < detail]
         for step in _steps(missing):
-            sums.by_day.update(await add_up(sums.codes, step, today, detail))
+            if detail is Detail.TOTALS:
+                sums.by_day.update(await self._add_up_totals(sums.codes, step, today))
+            else:
+                sums.by_day.update(await self._add_up_records(sums.codes, step, today, detail))
 
-    async def _add_up_totals(
-        self, codes: Sequence[str], days: range, today: int, detail: Detail
-    ) -> Mapping[int, DaySum]:
+    async def _add_up_totals(self, codes: Sequence[str], days: range, today: int) -> Mapping[int, DaySum]:
         links = (await read_daily_clicks(self._repository, self._archive, codes, days, today)).values()
-        return {day: DaySum(_totals([link[day] for link in links if day in link]), detail) for day in days}
+        return {day: _totals([link[day] for link in links if day in link]) for day in days}
 
     async def _add_up_records(
         self, codes: Sequence[str], days: range, today: int, detail: Detail
@@ -245,8 +253,9 @@ def _only_totals(total: DaySum) -> DaySum:
     return DaySum({key: total.record.get(key, 0) for key in (CLICKS, BOTS)}, Detail.TOTALS)
 
 
-def _totals(clicks: Collection[DayClicks]) -> DayRecord:
-    return {CLICKS: sum(each.clicks for each in clicks), BOTS: sum(each.bots for each in clicks)}
+def _totals(clicks: Collection[DayClicks]) -> DaySum:
+    record = {CLICKS: sum(each.clicks for each in clicks), BOTS: sum(each.bots for each in clicks)}
+    return DaySum(record, Detail.TOTALS)
 
 
 def _add_up(records: Sequence[DayRecord], detail: Detail) -> DaySum:

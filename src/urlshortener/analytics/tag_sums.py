@@ -1,6 +1,7 @@
 """Stores the sums of the clicks on the links with a tag. They can be computed again at any time."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import partial
 from typing import Any
@@ -24,21 +25,22 @@ class Detail(IntEnum):
     QUARTER_HOURS = 3
 
 
-class DaySum(msgspec.Struct, frozen=True):
+@dataclass(frozen=True, slots=True)
+class DaySum:
     record: DayRecord
     detail: Detail
-    by_link: tuple[
-        int, ...
-    ] = ()  # clicks by people, in the order of `Sums.codes`; links that were added later have none
+    # The clicks by people on each link, in the order of `Sums.codes`. Links that were added later are left out.
+    by_link: tuple[int, ...] = ()
 
 
-class Sums(msgspec.Struct):
+@dataclass(slots=True)
+class Sums:
     """The sums of the clicks on some links, and what is needed to check that they are still correct."""
 
     codes: tuple[str, ...] = ()
     is_capped: bool = False  # whether more links have the tag
-    by_day: dict[int, DaySum] = {}
-    all_clicks: dict[int, DayClicks] = {}  # the clicks of ALL_LINKS on each open day, at the last check
+    by_day: dict[int, DaySum] = field(default_factory=dict)
+    all_clicks: Mapping[int, DayClicks] = field(default_factory=dict)  # of ALL_LINKS on open days, at the last check
 
 
 class TagSums:
@@ -74,4 +76,4 @@ class TagSums:
         try:
             await self._database.write(work)
         except RowRefused as error:
-            raise StoreUnavailable(Message("The database rejected the clicks of links.")) from error
+            raise StoreUnavailable(Message("The database rejected the sums of a tag.")) from error

@@ -61,6 +61,9 @@ class SqlLinkLists:
         return LinkPage(found, PageCursor(rows[limit - 1][-1], unique))
 
     async def _list(self, query: ListQuery) -> Rows:
+        if query.filter.selection.codes is not None and not query.is_sorted:  # the index of codes is fastest
+            conditions = query.filter.all(checked=query.filter.terms)
+            return await self._read(select(*query.columns).where(*conditions).limit(query.limit))
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
             return await self._search(query)
@@ -198,7 +201,7 @@ def _searches_of_newest_links(query: ListQuery, sample: FilterSample) -> Iterabl
     if len(conditions.terms) > 1 and not sample.matching_share:
         return []  # with so few matches, a lookup could not stop early, and would take as long as finding all
     if not query.is_sorted and sample.term_shares == {"tag": 0}:
-        return []  # a rare tag seldom reaches the limit of a count, so all its links would be read twice
+        return []  # a rare tag usually has fewer links than the limit, so the full search would follow anyway
     if conditions.can_search_periods:
         return (conditions.created_since(start).all() for start in sample.period_starts)
     if not conditions.can_search_newest:

@@ -19,5 +19,8 @@ class TaggedLinks:
     async def find_codes(self, tag: str, limit: int) -> Sequence[str]:
         return await self._repository.find_codes(LinkFilter(tag=tag, space=FIRST_SPACE), limit)
 
+    async def select_tagged(self, tag: str, codes: Sequence[str]) -> Sequence[str]:
+        return await self._repository.find_codes(LinkFilter(tag=tag, codes=tuple(codes), space=FIRST_SPACE), len(codes))
+
     async def find_most_clicked(self, tag: str, limit: int) -> Sequence[str]:
         return await self._repository.find_codes(LinkFilter(tag=tag, space=FIRST_SPACE), limit, CLICKS)

@@ -76,7 +76,7 @@ def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
 def escaped_spellings(text: str) -> list[str]:
     """Return the forms that a part of a URL may have in a normalised URL.
 
-    Letters and spaces in a path or a query are percent-encoded. A domain at the start of the text is converted too.
+    Non-ASCII characters and spaces are percent-encoded. A domain at the start of the text is converted too.
     """
     escape = partial(quote, safe=string.punctuation)
     spellings = [escape(text)]

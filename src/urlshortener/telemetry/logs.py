@@ -80,7 +80,7 @@ EVENTS: Mapping[str, str] = {
     "blocked_domains_unreadable": "The file BLOCKED_DOMAINS cannot be read, so the previous domains remain blocked.",
     "location_database_opened": "A new location database is in use. The line has its type.",
     "location_database_unreadable": "The location database cannot be read, so the previous data remains in use.",
-    "tag_sums_updated": "The clicks for tags were added up in advance. The line has their number and the duration.",
+    "tag_sums_updated": "The sums of tags were updated. The line has the number of tags and the duration.",
     "tag_sums_postponed": "The clicks for a tag could not be added up in advance. Its page may be slow for an hour.",
     "clicks_not_saved": "The clicks of links could not be copied to the links database. The next run tries again.",
     "last_uses_not_saved": "The last uses of API keys and sessions could not be saved. The next run tries again.",

@@ -88,7 +88,7 @@ def problem_page(status: int, code: str, language: str) -> str:
 def dashboard_problem_page(status: int, detail: str, language: str) -> str:
     """Return the page for a problem in the dashboard. It names the cause, and leads back to the list of links."""
     title, text = _PROBLEMS.get(status, _OTHER_PROBLEM)
-    title = Message("Not found") if status == 404 else title  # it may also be a tag or a page
+    title = Message("Not found") if status == 404 else title  # a tag or a page may be missing, not only a link
     text = text if status == 403 else detail  # the detail of a 403 does not say what to do
     advice = Message("Reload this page in a moment to try again.") if status == 503 else ""
     return _render("problem.html", language, title=title, text=text, status=status, home=HOME, advice=advice)

@@ -186,6 +186,11 @@ class ClicksReader:
         """Return the first and the last day that a view can have. `is_group` is true for a LinkGroup."""
         return self._analytics.first_single_day if is_group else self._analytics.first_day, self._analytics.today
 
+    def group_periods(self) -> Mapping[str, str]:
+        """Return the periods for a LinkGroup, the longest last. Their days must not have been merged into months."""
+        first, today = self.available_days(is_group=True)
+        return {name: label for name, label in PERIODS.items() if name != "12m" and _days_of(name, today)[0] >= first}
+
     async def read(self, view: View, subject: str | LinkGroup) -> Clicks | None:
         """Return the clicks of an existing link, of a group or of ALL_LINKS. Return None while they cannot be read.
 

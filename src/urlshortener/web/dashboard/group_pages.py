@@ -20,7 +20,6 @@ from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
-_TAG_PERIODS = {name: label for name, label in PERIODS.items() if name != "12m"}  # older days are merged into months
 
 
 class GroupPages:
@@ -38,7 +37,8 @@ class GroupPages:
     async def show_tag(self, request: Request, principal: Principal) -> Response:
         """Show the clicks on the links with a tag."""
         group = await self._analytics.find_group(normalise_tag(request.path_params["tag"], "tag"))
-        view = View.read(tag_url(group.tag), request.query_params, _DEFAULT_PERIOD, _TAG_PERIODS)
+        periods = self._clicks.group_periods()
+        view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], periods)
         return await self._show(request, principal, view, group)
 
     async def _show(self, request: Request, principal: Principal, view: View, group: LinkGroup | None) -> Response:
@@ -54,7 +54,7 @@ class GroupPages:
             "group.html",
             clicks=part,
             view=view,
-            periods=_TAG_PERIODS if group else PERIODS,
+            periods=self._clicks.group_periods() if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None),
             group=group,
             all_links=ListView(),
