@@ -131,6 +131,14 @@ async def test_new_and_late_clicks_appear_after_two_seconds(zoo: Zoo) -> None:
     assert await zoo.view() == {TODAY - 3: 1, TODAY: 2}
 
 
+async def test_tomorrow_is_read_only_if_a_shortener_has_recorded_clicks_for_it(zoo: Zoo) -> None:
+    group, days = await zoo.groups.find("pets"), range(TODAY, TODAY + 3)
+    assert list(await zoo.groups.days(group, days, TODAY, Detail.VALUES)) == [TODAY]
+    await zoo.follow("cat", days_ago=-1)
+    zoo.now += timedelta(seconds=2)
+    assert (await zoo.groups.days(group, days, TODAY, Detail.VALUES))[TODAY + 1]["8c"] == 1
+
+
 async def test_only_days_with_new_clicks_are_read_again(zoo: Zoo) -> None:
     await zoo.follow("cat", days_ago=1)
     assert len(set(await zoo.days_read_by_view())) == 60

@@ -49,8 +49,8 @@ class TagIndex(Protocol):
         """Return the codes of the links with a tag, in any order."""
         ...
 
-    async def select_tagged(self, tag: str, codes: Sequence[str]) -> Sequence[str]:
-        """Return those of these codes whose links have a tag."""
+    async def count_among(self, tag: str, codes: Sequence[str]) -> int:
+        """Return how many of the links with these codes have a tag."""
         ...
 
     async def find_most_clicked(self, tag: str, limit: int) -> Sequence[str]:
@@ -103,7 +103,7 @@ class LinkGroups:
         """Return the links with a tag. If there are too many, reuse the last selection while all of them have it."""
         sums = (await self._entry(tag)).sums
         codes = sums.codes
-        if sums.is_capped and len(await self._index.select_tagged(tag, codes)) == len(codes):
+        if sums.is_capped and await self._index.count_among(tag, codes) == len(codes):
             return LinkGroup(tag, frozenset(codes), is_capped=True)
         return await self._choose_links(tag)
 
@@ -148,11 +148,13 @@ class LinkGroups:
     async def _sums(self, group: LinkGroup, days: range, today: int, detail: Detail) -> Sums:
         """Return the current sums of these days."""
         entry = await self._entry(group.tag)
-        days = days[: max(0, today + 2 - days.start)]  # the clock of a shortener may be ahead
         async with entry.lock:
             if self._clock() >= entry.next_check:
                 await self._forget_changed_days(entry.sums, today)
                 entry.next_check = self._clock() + _CHECK_SECONDS
+            # Tomorrow can have clicks only if the clock of a shortener is ahead.
+            last = today + 1 if entry.sums.all_clicks.get(today + 1, NO_CLICKS).clicks else today
+            days = range(days.start, min(days.stop, last + 1))
             await self._set_links(entry.sums, group, today)
             await self._fill(entry.sums, days, today, detail)
             return Sums(entry.sums.codes, by_day={day: entry.sums.by_day[day] for day in days})

@@ -61,9 +61,6 @@ class SqlLinkLists:
         return LinkPage(found, PageCursor(rows[limit - 1][-1], unique))
 
     async def _list(self, query: ListQuery) -> Rows:
-        if query.filter.selection.codes is not None and not query.is_sorted:  # the index of codes is fastest
-            conditions = query.filter.all(checked=query.filter.terms)
-            return await self._read(select(*query.columns).where(*conditions).limit(query.limit))
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
             return await self._search(query)
@@ -139,6 +136,8 @@ class SqlLinkLists:
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
+        if selection.codes is not None:  # the index of codes is fastest
+            return await self._count(conditions.all(checked=conditions.terms), limit)
         if limit is None:
             sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions)
             return await self._count(await self._for_all_matches(sample))

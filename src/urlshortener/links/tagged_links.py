@@ -19,8 +19,8 @@ class TaggedLinks:
     async def find_codes(self, tag: str, limit: int) -> Sequence[str]:
         return await self._repository.find_codes(LinkFilter(tag=tag, space=FIRST_SPACE), limit)
 
-    async def select_tagged(self, tag: str, codes: Sequence[str]) -> Sequence[str]:
-        return await self._repository.find_codes(LinkFilter(tag=tag, codes=tuple(codes), space=FIRST_SPACE), len(codes))
+    async def count_among(self, tag: str, codes: Sequence[str]) -> int:
+        return await self._repository.count(LinkFilter(tag=tag, codes=tuple(codes), space=FIRST_SPACE))
 
     async def find_most_clicked(self, tag: str, limit: int) -> Sequence[str]:
         return await self._repository.find_codes(LinkFilter(tag=tag, space=FIRST_SPACE), limit, CLICKS)
