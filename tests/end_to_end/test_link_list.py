@@ -7,7 +7,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from tests.end_to_end.client import create_link
-from tests.end_to_end.systems import System
+from tests.end_to_end.systems import WITH_KEY, System
 from tests.end_to_end.test_dashboard import LOOKS, TARGET, _check, new_page, pages_of, shorten, sign_in
 
 
@@ -235,6 +235,19 @@ def test_the_list_is_filtered_when_a_date_is_chosen(chromium: Browser, system: S
         _check(page)
         page.get_by_label("Created on or before").fill("2020-01-01")
         expect(rows).to_have_count(0)
+
+
+@pytest.mark.parametrize("has_script", [True, False])
+def test_a_deleted_link_is_restored_by_the_button_in_its_row(
+    chromium: Browser, system: System, has_script: bool
+) -> None:
+    code = create_link(system)
+    with new_page(chromium, java_script_enabled=has_script) as page:
+        sign_in(page, system)
+        assert page.request.delete(f"{system.shortener}/api/v1/urls/{code}", headers=WITH_KEY).ok
+        page.goto(f"{pages_of(system)}/ui?state=deleted")
+        page.get_by_role("button", name=f"Restore {code}").click()
+        expect(page.get_by_text("Restored 1 link.")).to_be_visible()
 
 
 def test_a_deleted_link_is_erased(chromium: Browser, system: System) -> None:
