@@ -13,7 +13,7 @@ from tests.end_to_end.test_dashboard import new_page, pages_of, sign_in
 def hold_next(page: Page, url_part: str) -> list[Route]:
     """Hold back the next request whose URL contains this text. It is added to the returned list."""
     held: list[Route] = []
-    page.route(re.compile(re.escape(url_part)), lambda route: held.append(route), times=1)  # noqa: PLW0108
+    page.route(re.compile(re.escape(url_part)), lambda route: route.fallback() if held else held.append(route))
     return held
 
 
@@ -51,18 +51,60 @@ def test_a_click_on_a_link_cancels_the_search(chromium: Browser, system: System)
         expect(page).to_have_url(f"{pages_of(system)}/ui/links/{code}")
 
 
-def test_no_search_starts_while_another_page_is_loading(chromium: Browser, system: System) -> None:
+def test_a_page_gets_its_url_even_if_a_search_has_replaced_its_link(chromium: Browser, system: System) -> None:
     code = create_link(system)
-    urls: list[str] = []
     with new_page(chromium) as page:
         sign_in(page, system)
         held = hold_next(page, f"/ui/links/{code}")
-        page.on("request", lambda request: urls.append(request.url))
         page.get_by_role("link", name=code, exact=True).click()
-        page.get_by_label("Search").press("Enter")
+        page.get_by_label("Search").fill("nothing has this text")
+        expect(page.get_by_role("link", name=code, exact=True)).to_have_count(0)
         release(page, held)
         expect(page).to_have_url(f"{pages_of(system)}/ui/links/{code}")
-    assert not [url for url in urls if "?q=" in url]
+
+
+def test_a_link_that_is_clicked_after_saving_is_opened(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        saving, opening = hold_next(page, f"/ui/links/{code}"), hold_next(page, "/ui/clicks")
+        page.get_by_label("Title").fill("Saved title")
+        page.keyboard.press("Enter")
+        page.get_by_role("link", name="Clicks", exact=True).click()
+        release(page, saving)
+        expect(page.get_by_role("heading", level=1)).to_have_text("Saved title")
+        release(page, opening)
+        expect(page).to_have_url(f"{pages_of(system)}/ui/clicks")
+
+
+def test_the_focus_stays_in_the_tag_field_so_that_keys_are_not_shortcuts(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_label(f"Select {code}").check()
+        held, field = hold_next(page, "/ui/change"), page.get_by_label("Tag", exact=True)
+        field.fill("first")
+        field.press("Enter")
+        field.fill("pai")
+        release(page, held)
+        expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
+        page.keyboard.type("d")
+        expect(field).to_have_value("paid")
+
+
+def test_a_search_that_is_typed_while_a_form_fails_keeps_the_focus(chromium: Browser, system: System) -> None:
+    code, other = create_link(system), create_link(system)
+    with new_page(chromium, has_errors=True) as page:
+        sign_in(page, system)
+        held = hold_next(page, "/ui")
+        page.get_by_label("Shorten a link").fill("not a URL")
+        page.keyboard.press("Enter")
+        page.get_by_label("Search").fill(code)
+        release(page, held)
+        expect(page.get_by_label("Shorten a link")).to_have_attribute("aria-invalid", "true")
+        expect(page.get_by_role("link", name=other, exact=True)).to_have_count(0)
+        expect(page.get_by_label("Search")).to_be_focused()
 
 
 def test_text_that_is_typed_while_saving_is_kept(chromium: Browser, system: System) -> None:

@@ -68,29 +68,23 @@ document.addEventListener("click", (event) => {
 
 // ---- overlapping requests
 
-// A late response would replace the next page or its URL. So a page cancels all pending requests when it arrives.
+// A late response would replace the next page or its URL. So a page cancels pending requests when it arrives, unless
+// they are for a page that was requested later.
 const pendingRequests = new Set();
-const isGet = (request) => request.requestConfig.verb === "get";
-const isSendingForm = () => ![...pendingRequests].every(isGet);
+const isSendingForm = () => [...pendingRequests].some((request) => request.requestConfig.verb !== "get");
 
-// htmx does not update the URL if the link or form that requested a page is replaced before the page arrives.
-const disturbs = (request, page) => page.boosted && isGet(request) && request.target.contains(page.requestConfig.elt);
-
-document.addEventListener("htmx:beforeRequest", (event) => {
-  const { detail } = event;
-  if (!detail.boosted && [...pendingRequests].some((page) => disturbs(detail, page))) event.preventDefault();
-});
-
-document.addEventListener("htmx:beforeSend", ({ detail }) => {
-  for (const request of pendingRequests) if (disturbs(request, detail)) request.xhr.abort();
-  pendingRequests.add(detail);
+document.addEventListener("htmx:beforeSend", ({ detail, target }) => {
+  // Without this attribute, htmx does not update the URL if the link is replaced before its page arrives.
+  if (detail.boosted) target.setAttribute("hx-push-url", "true");
+  pendingRequests.add(Object.assign(detail, { sentAt: performance.now() }));
   detail.xhr.addEventListener("readystatechange", () => {
     if (detail.xhr.readyState === XMLHttpRequest.DONE) pendingRequests.delete(detail);
   });
 });
 
-document.addEventListener("htmx:afterSwap", ({ detail }) => {
-  if (detail.boosted) for (const request of pendingRequests) request.xhr.abort();
+document.addEventListener("htmx:afterSwap", ({ detail: page }) => {
+  if (!page.boosted) return;
+  for (const { boosted, sentAt, xhr } of pendingRequests) if (!boosted || sentAt < page.sentAt) xhr.abort();
 });
 
 // ---- unsaved input
@@ -99,13 +93,15 @@ document.addEventListener("htmx:afterSwap", ({ detail }) => {
 const savedField = (field) => field.form.elements[`shown_${field.name}`];
 const textOf = (field) => (field.type === "checkbox" && !field.checked ? "" : field.value);
 
-function editedFields(form, textBefore = (field) => savedField(field)?.value) {
+function editedFields(form) {
   const fields = [...document.querySelectorAll(`${form} [name]:not(button, [type=hidden])`)];
-  return fields.filter((field) => textOf(field) !== (textBefore(field) ?? ""));
+  return fields.filter((field) => textOf(field) !== (savedField(field)?.value ?? ""));
 }
 
-const hasUnsavedInput = () => editedFields(".settings").length > 0 || isSendingForm()
-  || Boolean(document.querySelector(".cells, form progress") || document.getElementById("table")?.value);
+const isUnfinished = () => isSendingForm() || Boolean(document.querySelector("form progress"));
+const hasUnsavedInput = () => isUnfinished() || editedFields(".settings").length > 0
+  || Boolean(document.querySelector(".cells") || document.getElementById("table")?.value);
+const confirmLeaving = () => confirm(isUnfinished() ? texts().unfinished : texts().discard);
 
 let mayDiscard = false;
 let shownUrl = location.href;
@@ -119,7 +115,7 @@ document.addEventListener("htmx:afterSettle", () => { shownUrl = location.href; 
 // After Back or Forward, the URL has already changed, and htmx is about to reload the page.
 addEventListener("popstate", (event) => {
   if (!event.state?.htmx || !hasUnsavedInput()) return;
-  mayDiscard = confirm(texts().discard);
+  mayDiscard = confirmLeaving();
   if (mayDiscard) return;
   event.stopImmediatePropagation();
   history.pushState(event.state, "", shownUrl);
@@ -127,23 +123,31 @@ addEventListener("popstate", (event) => {
 
 // Keep the input if htmx loads the same page again, for example with another period. Ask before it loads another page.
 const KEPT_FORM = ":is(.settings, .shorten)";
+const typedWhileWaiting = new Set();
 let keptFields = [];
 let fieldInUse; // the kept field in which the reader is typing
+
+document.addEventListener("htmx:beforeSend", ({ detail }) => {
+  if (detail.boosted) typedWhileWaiting.clear();
+});
+
+document.addEventListener("input", ({ target }) => {
+  if (target.matches(`${KEPT_FORM} *, #search, #tag`)) typedWhileWaiting.add(target);
+});
 
 document.addEventListener("htmx:beforeSwap", (event) => {
   const { boosted, requestConfig, shouldSwap, xhr } = event.detail;
   if (!boosted || !shouldSwap) return;
-  // If the form itself was sent, keep only what has been typed since then.
-  if (requestConfig.elt.matches(KEPT_FORM)) keptFields = editedFields(KEPT_FORM, ({ name }) => requestConfig.formData.get(name));
-  else if (new URL(xhr.responseURL).pathname === location.pathname && !isSendingForm()) keptFields = editedFields(KEPT_FORM);
-  else if (requestConfig.verb === "get" && hasUnsavedInput() && !confirm(texts().discard)) event.preventDefault();
+  if (requestConfig.elt.matches(KEPT_FORM)) keptFields = [...typedWhileWaiting];
+  else if (new URL(xhr.responseURL).pathname === location.pathname && !isUnfinished()) keptFields = [...editedFields(KEPT_FORM), ...typedWhileWaiting];
+  else if (requestConfig.verb === "get" && hasUnsavedInput() && !confirmLeaving()) event.preventDefault();
   fieldInUse = keptFields.find((field) => field === document.activeElement);
 });
 
-document.addEventListener("htmx:afterSwap", () => {
+document.addEventListener("htmx:afterSettle", () => {
   for (const old of keptFields.splice(0)) {
-    const { name, value, checked, selectionStart, selectionEnd } = old;
-    const field = document.querySelector(`${KEPT_FORM} [name=${name}]`);
+    const { id, name, value, checked, selectionStart, selectionEnd } = old;
+    const field = document.querySelector(id ? `#${id}` : `${KEPT_FORM} [name=${name}]`);
     if (!field) continue;
     Object.assign(field, { value, checked });
     field.closest("details")?.setAttribute("open", "");
