@@ -270,5 +270,7 @@ async def test_the_size_and_the_colours_of_a_qr_code_can_be_chosen(browser: http
     assert all(text in image.text for text in ("#112233", "#ffffee", 'width="300"'))
     for wrong in ({"size": "99999"}, {"error_correction": "X"}):
         assert (await browser.get("/ui/qr/dog.png", params=wrong)).status_code == 422
-    yellow = await browser.get("/ui/qr/dog.png", params={"color": "#ffff00"})
+    yellow = await browser.get("/ui/qr/dog.png", params=style | {"color": "#ffff00"})
     assert "The colour must be much darker than the background" in await result_of(browser, yellow)
+    form = (await browser.get(yellow.headers["Location"])).text
+    assert all(text in form for text in ('value="#ffff00"', 'value="300"', 'value="H" selected'))

@@ -171,7 +171,7 @@ class LinkPages:
         try:
             response = qr_code(origin, link.code, file_type, style)
         except InvalidParameter:
-            return redirect(link_url(link.code) + "?unreadable=1#qr-code")
+            return redirect(f"{link_url(link.code)}?unreadable=1&{request.url.query}#qr-code")
         if request.query_params:  # sent by the form, which has no `download` attribute
             response.headers["Content-Disposition"] = response.headers["Content-Disposition"].replace(
                 "inline", "attachment", 1
@@ -283,6 +283,7 @@ class LinkPages:
             errors=error_messages(error, fields),
             is_saved="saved" in request.query_params,
             is_unreadable="unreadable" in request.query_params,
+            qr_style=read_style(request),
             clicks=part,
             history=history,
             first_change=page_start(request, "changes"),

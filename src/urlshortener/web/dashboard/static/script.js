@@ -98,9 +98,9 @@ function editedFields(form) {
   return fields.filter((field) => textOf(field) !== (savedField(field)?.value ?? ""));
 }
 
-const isUnfinished = () => isSendingForm() || Boolean(document.querySelector("form progress"));
+const isUnfinished = () => isSendingForm() || Boolean(document.querySelector("form progress[value]"));
 const hasUnsavedInput = () => isUnfinished() || editedFields(".settings").length > 0
-  || Boolean(document.querySelector(".cells") || document.getElementById("table")?.value);
+  || Boolean(document.querySelector(".cells, .while-sending") || document.getElementById("table")?.value);
 const confirmLeaving = () => confirm(isUnfinished() ? texts().unfinished : texts().discard);
 
 let mayDiscard = false;
