@@ -16,7 +16,7 @@ import httpx
 from bench.harness import cores, links, traffic
 from bench.harness.day_records import QUARTER_HOURS, RECORD, TOP
 from bench.harness.page_views import PAGES_PER_SECOND, REDIRECTS_PER_SECOND, compare_redirects
-from bench.harness.response_times import p95, p95_ms, response_ms, signed_in
+from bench.harness.response_times import p95, response_ms, signed_in
 from bench.harness.results import Goal
 from bench.harness.run import Run
 from bench.harness.services import Service
@@ -172,10 +172,8 @@ def _measure_first_views(run: Run, database: str, service: Service) -> None:
     paths = [f"/ui/tags/{tag}" for tag in (_LARGE_TAG, *_TAGS[1:])]
     with signed_in(service.urls[0]) as client:
         rounds = [[response_ms(client, path) for path in paths] for _ in range(run.scaled(_FIRST_VIEWS) + 1)]
-    goal = Goal(_FAST_MS, less_is_better=True)
-    large, others = [each[0] for each in rounds], [took for each in rounds for took in each[1:]]
-    for name, times in (("a tag", others), ("a tag with 4,800 links", large)):
-        run.figure(f"{database}, first view of {name}", "ms, p95", [p95(times)], goal=goal, scales=False)
+    _add_p95(run, f"{database}, first view of a tag", [took for times in rounds for took in times[1:]], _FAST_MS)
+    _add_p95(run, f"{database}, first view of a tag with 4,800 links", [times[0] for times in rounds], _FAST_MS)
 
 
 def _measure_changed_tags(run: Run, database: str, api: Service, pages: Service) -> None:
@@ -184,9 +182,8 @@ def _measure_changed_tags(run: Run, database: str, api: Service, pages: Service)
         for tag in _TAGS[1:]:
             link = client.get("/api/v1/urls", params={"tag": tag, "limit": 1}).json()["items"][0]
             client.patch(f"/api/v1/urls/{link['code']}", json={"tags": [_TAG]}).raise_for_status()
-    with signed_in(pages.urls[0]) as client:
-        took = p95_ms(client, [f"/ui/tags/{tag}" for tag in _TAGS[1:]])
-    run.figure(f"{database}, first view of a tag after it has lost a link", "ms, p95", [took], scales=False)
+    paths = [f"/ui/tags/{tag}" for tag in _TAGS[1:]]
+    _measure_together(run, f"{database}, first view of a tag after it has lost a link", pages, paths, _FAST_MS)
 
 
 def _measure_updates(run: Run, database: str, shortener: Service, pages: Service) -> None:
@@ -198,8 +195,7 @@ def _measure_updates(run: Run, database: str, shortener: Service, pages: Service
             httpx.get(f"{shortener.urls[0]}/{traffic.code_of(1)}")
             time.sleep(_UPDATE_SECONDS)
             times += [response_ms(client, f"/ui/tags/{tag}") for tag in _TAGS[-_OPEN_PAGES:]]
-    goal = Goal(_FAST_MS, less_is_better=True)
-    run.figure(f"{database}, open page of a tag: updates", "ms, p95", [p95(times)], goal=goal, scales=False)
+    _add_p95(run, f"{database}, open page of a tag: updates", times, _FAST_MS)
 
 
 def _pages(count: int) -> Mapping[str, str]:
@@ -222,8 +218,11 @@ def _measure(run: Run, what: str, service: Service, paths: Mapping[str, str], li
 def _measure_together(run: Run, name: str, service: Service, paths: Sequence[str], limit_ms: int) -> None:
     """Add one figure for the response times of all these requests."""
     with signed_in(service.urls[0]) as client:
-        took = p95_ms(client, paths)
-    run.figure(name, "ms, p95", [took], goal=Goal(limit_ms, less_is_better=True), scales=False)
+        _add_p95(run, name, [response_ms(client, path) for path in paths], limit_ms)
+
+
+def _add_p95(run: Run, name: str, times: Sequence[float], limit_ms: int) -> None:
+    run.figure(name, "ms, p95", [p95(times)], goal=Goal(limit_ms, less_is_better=True), scales=False)
 
 
 def _with_sqlite(run: Run, count: int) -> Service:

@@ -26,6 +26,17 @@ def release(page: Page, held: list[Route]) -> None:
     held[0].continue_()
 
 
+def save_title_slowly(page: Page, system: System) -> list[Route]:
+    """Open a new link with the period "30 days", and save the title "Saved title". Return the held request."""
+    path = f"/ui/links/{create_link(system)}"
+    sign_in(page, system)
+    page.goto(f"{pages_of(system)}{path}?period=30d")
+    held = hold_next(page, path)
+    page.get_by_label("Title").fill("Saved title")
+    page.keyboard.press("Enter")
+    return held
+
+
 def test_the_link_that_was_clicked_last_is_opened(chromium: Browser, system: System) -> None:
     first, second = create_link(system), create_link(system)
     with new_page(chromium, has_errors=True) as page:  # htmx logs cancelled requests
@@ -64,13 +75,9 @@ def test_a_page_gets_its_url_even_if_a_search_has_replaced_its_link(chromium: Br
 
 
 def test_a_link_that_is_clicked_after_saving_is_opened(chromium: Browser, system: System) -> None:
-    code = create_link(system)
     with new_page(chromium) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/links/{code}")
-        saving, opening = hold_next(page, f"/ui/links/{code}"), hold_next(page, "/ui/clicks")
-        page.get_by_label("Title").fill("Saved title")
-        page.keyboard.press("Enter")
+        opening = hold_next(page, "/ui/clicks")
+        saving = save_title_slowly(page, system)
         page.get_by_role("link", name="Clicks", exact=True).click()
         release(page, saving)
         expect(page.get_by_role("heading", level=1)).to_have_text("Saved title")
@@ -108,13 +115,8 @@ def test_a_search_that_is_typed_while_a_form_fails_keeps_the_focus(chromium: Bro
 
 
 def test_text_that_is_typed_while_saving_is_kept(chromium: Browser, system: System) -> None:
-    code = create_link(system)
     with new_page(chromium) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/links/{code}?period=30d")
-        held = hold_next(page, f"/ui/links/{code}")
-        page.get_by_label("Title").fill("Saved title")
-        page.keyboard.press("Enter")
+        held = save_title_slowly(page, system)
         page.get_by_label("Note").fill("Typed later")
         release(page, held)
         expect(page.get_by_role("heading", level=1)).to_have_text("Saved title")

@@ -29,10 +29,8 @@ MAX_LINKS = 1_000
 
 _MIN_LINKS_TO_STORE = 30  # fewer links can be added up while the page is built
 _MAX_STORED_TAGS = 1_000
-# The longest period of a page has 30 days. It is compared with the totals of the previous 30 days, and with a part of
-# the last of them.
-_STORED_DAYS = 60
-_STORED_DAYS_IN_DETAIL = 31
+_STORED_DAYS = 60  # the page of a tag shows up to 30 days, and compares them with the previous 30
+_STORED_DAYS_IN_DETAIL = 31  # the comparison needs only totals, except around its last day
 _MAX_IN_MEMORY = 8  # the sums of a tag may need a few megabytes
 _DAYS_PER_STEP = 4
 _CHECK_SECONDS = 2.0  # how often sums are checked for new clicks; in between, all parts of a page use the same sums
@@ -100,9 +98,9 @@ class LinkGroups:
         self._entries: OrderedDict[str, _Entry] = OrderedDict()
 
     async def find(self, tag: str) -> LinkGroup:
-        """Return the links with a tag. If there are too many, reuse the last selection while all of them have it."""
+        """Return the links with a tag. If there are too many, reuse the last selection if it is still valid."""
         sums = (await self._entry(tag)).sums
-        codes = sums.codes
+        codes = sums.codes  # another request may change them during the query
         if sums.is_capped and await self._index.count_among(tag, codes) == len(codes):
             return LinkGroup(tag, frozenset(codes), is_capped=True)
         return await self._choose_links(tag)

@@ -68,8 +68,8 @@ document.addEventListener("click", (event) => {
 
 // ---- overlapping requests
 
-// A late response would replace the next page or its URL. So a page cancels pending requests when it arrives, unless
-// they are for a page that was requested later.
+// A late response would replace the next page or its URL. So cancel pending requests when a page arrives, except those
+// for pages that were requested after it.
 const pendingRequests = new Set();
 const isSendingForm = () => [...pendingRequests].some((request) => request.requestConfig.verb !== "get");
 
@@ -138,8 +138,9 @@ document.addEventListener("input", ({ target }) => {
 document.addEventListener("htmx:beforeSwap", (event) => {
   const { boosted, requestConfig, shouldSwap, xhr } = event.detail;
   if (!boosted || !shouldSwap) return;
+  const isSamePage = new URL(xhr.responseURL).pathname === location.pathname;
   if (requestConfig.elt.matches(KEPT_FORM)) keptFields = [...typedWhileWaiting];
-  else if (new URL(xhr.responseURL).pathname === location.pathname && !isUnfinished()) keptFields = [...editedFields(KEPT_FORM), ...typedWhileWaiting];
+  else if (isSamePage && !isUnfinished()) keptFields = [...editedFields(KEPT_FORM), ...typedWhileWaiting];
   else if (requestConfig.verb === "get" && hasUnsavedInput() && !confirmLeaving()) event.preventDefault();
   fieldInUse = keptFields.find((field) => field === document.activeElement);
 });
@@ -417,7 +418,8 @@ let clicksError = "";
 document.addEventListener("htmx:afterRequest", ({ target, detail: { xhr } }) => {
   if (!loadsClicks(target) || !xhr.status || xhr.status >= 500) return;
   const error = xhr.status < 400 ? "" : errorIn(xhr);
-  if (error !== clicksError) complain(clicksError = error);
+  if (error !== clicksError) complain(error);
+  clicksError = error;
 });
 
 // If somebody goes back while the page is still loading, the browser changes the URL but not the page. Then reload it.
