@@ -14,6 +14,7 @@ import statistics
 import time
 from collections.abc import AsyncIterator, Iterator
 
+import asyncpg
 import httpx
 import pytest
 
@@ -233,11 +234,20 @@ def test_a_process_starts_with_a_full_redis_and_deletes_breakdowns(own_redis: Re
 async def _pause_with_open_connections(system: System, postgresql: Postgresql) -> None:
     """Pause the database, so that the next create sends its statements and then waits for the response.
 
-    An earlier test may have left closed connections in the pool. With one of those, the create would fail to reconnect
-    instead. The pool uses its connections in turn, so each link that is created here replaces one of them.
+    Without an open connection, the create would fail to connect instead. An earlier test may have closed them, and a
+    background write may take one. So all connections of the pool are opened first, by writes that wait for a lock.
     """
-    for _ in range(WRITE_CONNECTIONS):
-        create_link(system)
+    paths = [f"/api/v1/urls/{create_link(system)}" for _ in range(WRITE_CONNECTIONS)]
+    locker = await asyncpg.connect(system.shortener_process._settings["LINKS_URL"], password=postgresql.password)
+    async with httpx.AsyncClient(headers=WITH_KEY, base_url=system.shortener) as client, asyncio.timeout(10):
+        await locker.execute("BEGIN; LOCK links IN EXCLUSIVE MODE")
+        try:
+            writes = asyncio.gather(*(client.patch(path, json={"title": "Changed"}) for path in paths))
+            while await locker.fetchval("SELECT count(*) FROM pg_locks WHERE NOT granted") < WRITE_CONNECTIONS:
+                await asyncio.sleep(0.01)
+        finally:
+            await locker.close()
+        assert {response.status_code for response in await writes} == {200}
     await asyncio.to_thread(postgresql.pause)
 
 
