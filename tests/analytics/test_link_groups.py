@@ -13,7 +13,7 @@ import sqlalchemy as sa
 
 from tests.analytics.accesses import access
 from tests.links.stores import draft, migrated_database
-from urlshortener.analytics import link_groups, maintenance
+from urlshortener.analytics import day_record, link_groups, maintenance
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.day_record import DayRecord
@@ -32,6 +32,7 @@ NOW = datetime(2026, 11, 23, 10, tzinfo=UTC)
 TODAY = day_number(NOW)
 DAY = timedelta(days=1)
 CODES = ("cat", "dog", "fox", "owl")
+BROWSER, BOT = "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0", "curl/8.0"
 RETENTION = Retention(400 * DAY, 400 * DAY, 800 * DAY)
 
 
@@ -59,8 +60,12 @@ class Zoo:
     async def set_tags(self, code: str, *tags: str) -> None:
         await self.write(sa.update(links).where(links.c.code == code).values(tags=tags))
 
-    async def follow(self, *codes: str, days_ago: int = 0) -> None:
-        await self.stats.record([access(str(uuid4()), code, self.now - days_ago * DAY) for code in codes])
+    async def follow(self, *codes: str, days_ago: int = 0, source: str = "news.example", is_bot: bool = False) -> None:
+        at, fields = (
+            self.now - days_ago * DAY,
+            {"referer": f"https://{source}/", "user_agent": BOT if is_bot else BROWSER},
+        )
+        await self.stats.record([access(str(uuid4()), code, at, **fields) for code in codes])
 
     async def move_closed_days(self) -> None:
         await self.stats.clean_up(self.now)
@@ -80,6 +85,21 @@ class Zoo:
         ):
             days |= await self.groups.days(group, range(first, last + 1), today, detail)
         return {day: record["8c"] for day, record in days.items() if record.get("8c")}
+
+    async def records(self) -> Mapping[int, DayRecord]:
+        """Return the complete sums of `pets` for 30 days, by day."""
+        today = day_number(self.now)
+        days = range(today - 29, today + 1)
+        return await self.groups.days(await self.groups.find("pets"), days, today, Detail.QUARTER_HOURS)
+
+    async def records_from_scratch(self) -> Mapping[int, DayRecord]:
+        """Like `records`, without any sums in memory or in the database."""
+        groups = self.groups
+        self.restart()
+        with patch.object(self.stored, "load", return_value=Sums()):
+            records = await self.records()
+        self.groups = groups
+        return records
 
     async def days_read_by_view(self) -> list[int]:
         """Return the days for which a view reads the records of `cat`."""
@@ -161,12 +181,52 @@ async def test_with_stored_sums_the_first_view_of_another_process_reads_only_tod
     assert await zoo.days_read_by_view() == [TODAY]
 
 
-async def test_a_link_that_gets_the_tag_invalidates_only_the_days_of_its_clicks(zoo: Zoo) -> None:
-    await zoo.follow("cat", "fox", days_ago=2)
+@pytest.mark.parametrize("is_archived", [False, True])
+@pytest.mark.parametrize("tagged", [("cat",), ("cat", "dog", "fox")])
+async def test_if_a_link_gets_or_loses_the_tag_the_records_of_other_links_are_not_read_again(
+    zoo: Zoo, tagged: tuple[str, ...], is_archived: bool
+) -> None:
+    for days in (30, 15):  # the stored sums of the first day have only totals
+        await zoo.follow("cat", "dog", "fox")
+        await zoo.follow("dog", "fox", source="blog.example")
+        await zoo.follow("dog", "fox", is_bot=True)
+        zoo.now += days * DAY
+    if is_archived:
+        await zoo.move_closed_days()
     await zoo.store()
-    await zoo.set_tags("fox", "pets")
-    assert await zoo.days_read_by_view() == [TODAY - 2, TODAY]
-    assert await zoo.view() == {TODAY - 2: 2}
+    for code in CODES:
+        await zoo.set_tags(code, *(["pets"] if code in tagged else []))
+    assert await zoo.days_read_by_view() == [TODAY + 45]
+    assert await zoo.view() == dict.fromkeys((TODAY, TODAY + 30), 3 * len(tagged) - 2)
+    assert await zoo.records() == await zoo.records_from_scratch()
+
+
+async def test_a_click_that_is_not_in_the_sum_yet_is_not_subtracted(zoo: Zoo) -> None:
+    await zoo.follow("cat", "dog")
+    assert await zoo.view() == {TODAY: 2}
+    await zoo.follow("dog")
+    await zoo.set_tags("dog")
+    assert await zoo.view() == {TODAY: 1}
+
+
+async def test_the_clicks_on_a_purged_link_are_removed_from_the_sums(zoo: Zoo) -> None:
+    await zoo.follow("cat", "dog", days_ago=1)
+    await zoo.store()
+    await SqlLinkRepository(zoo.database).purge("dog", zoo.now)
+    await zoo.stats.delete(["dog"])
+    assert await zoo.view() == {TODAY - 1: 1}
+
+
+async def test_rare_values_of_a_removed_link_are_subtracted_from_other(
+    zoo: Zoo, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await zoo.follow("cat", "cat", days_ago=1)
+    await zoo.follow("dog", days_ago=1, source="rare.example")
+    monkeypatch.setattr(day_record, "MAX_VALUES", 1)
+    await zoo.store()
+    assert (await zoo.records())[TODAY - 1]["0other"] == 1
+    await zoo.set_tags("dog")
+    assert await zoo.records() == await zoo.records_from_scratch()
 
 
 async def test_sums_are_saved_only_if_they_have_changed(zoo: Zoo) -> None:
@@ -236,6 +296,21 @@ async def test_the_links_of_a_large_tag_are_chosen_when_its_sums_are_stored(
     assert await zoo.groups.find("pets") == link_groups.LinkGroup("pets", frozenset({"cat"}), is_capped=False)
 
 
+async def test_a_large_tag_keeps_its_selection_after_it_has_lost_a_few_links(
+    zoo: Zoo, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(link_groups, "MAX_LINKS", 2)
+    monkeypatch.setattr(link_groups, "_MIN_SHARE_KEPT", 0.5)
+    for code in CODES:
+        await zoo.set_tags(code, "pets")
+    await zoo.store()
+    lost, kept = (await zoo.groups.find("pets")).codes
+    await zoo.set_tags(lost)
+    assert await zoo.groups.find("pets") == link_groups.LinkGroup("pets", frozenset({kept}), is_capped=True)
+    await zoo.set_tags(kept)
+    assert await zoo.groups.find("pets") == link_groups.LinkGroup("pets", frozenset(CODES) - {lost, kept})
+
+
 @pytest.mark.parametrize("seed", range(3))
 async def test_a_view_is_correct_after_any_sequence_of_events(zoo: Zoo, seed: int) -> None:
     dice, tagged, clicks = random.Random(seed), {"cat", "dog"}, list[tuple[str, int]]()
@@ -243,7 +318,7 @@ async def test_a_view_is_correct_after_any_sequence_of_events(zoo: Zoo, seed: in
         code, days_ago = dice.choice(CODES), dice.choice([0, 0, 1, 7])
         match dice.choice(["click", "click", "tag", "wait", "store", "archive", "restart", "view"]):
             case "click":
-                await zoo.follow(code, days_ago=days_ago)
+                await zoo.follow(code, days_ago=days_ago, source=dice.choice(["a.example", "b.example"]))
                 clicks.append((code, day_number(zoo.now) - days_ago))
             case "tag":
                 tagged ^= {code}
@@ -264,3 +339,4 @@ async def test_a_view_is_correct_after_any_sequence_of_events(zoo: Zoo, seed: in
                     await zoo.groups.find("pets"), range(today - 29, today + 1), today
                 )
                 assert by_link == Counter(code for code, day in shown if day > today - 30)
+                assert await zoo.records() == await zoo.records_from_scratch()

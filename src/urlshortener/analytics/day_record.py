@@ -100,6 +100,22 @@ def add_numbers(total: dict[str, int], record: DayRecord) -> None:
         total[key] = total.get(key, 0) + number
 
 
+def subtract_numbers(total: dict[str, int], record: DayRecord) -> None:
+    """Subtract a record from a sum that includes it. Clicks with a value that the sum lacks are taken from OTHER."""
+    for key, number in record.items():
+        missing = number - _take(total, key, number)
+        if missing and len(key) > 1 and key < LINK:
+            _take(total, key[0] + OTHER, missing)
+
+
+def _take(total: dict[str, int], key: str, number: int) -> int:
+    """Subtract at most this number, and remove the key if nothing is left. Return how much was subtracted."""
+    if total.get(key, 0) <= number:
+        return total.pop(key, 0)
+    total[key] -= number
+    return number
+
+
 def add_values(record: dict[str, int], values: Mapping[str, int], *, size: int = 0) -> None:
     """Add numbers to a record. Rare values of a dimension may be counted as OTHER.
 

@@ -5,7 +5,7 @@ import math
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import zip_longest
+from itertools import chain, compress, repeat, zip_longest
 from typing import Protocol
 
 from urlshortener.analytics.access_record import DAYS_OPEN
@@ -20,6 +20,7 @@ from urlshortener.analytics.day_record import (
     add_numbers,
     merge,
     only_quarter_hours,
+    subtract_numbers,
 )
 from urlshortener.analytics.repository import AnalyticsRepository
 from urlshortener.analytics.tag_sums import DaySum, Detail, Sums, TagSums
@@ -32,7 +33,9 @@ _MAX_STORED_TAGS = 1_000
 _STORED_DAYS = 60  # the page of a tag shows up to 30 days, and compares them with the previous 30
 _STORED_DAYS_IN_DETAIL = 31  # the comparison needs only totals, except around its last day
 _MAX_IN_MEMORY = 8  # the sums of a tag may need a few megabytes
+_MIN_SHARE_KEPT = 0.9  # if a smaller share of the chosen links still has the tag, the links are chosen again
 _DAYS_PER_STEP = 4
+_RECORDS_PER_STEP = 500
 _CHECK_SECONDS = 2.0  # how often sums are checked for new clicks; in between, all parts of a page use the same sums
 
 
@@ -47,8 +50,12 @@ class TagIndex(Protocol):
         """Return the codes of the links with a tag, in any order."""
         ...
 
-    async def count_among(self, tag: str, codes: Sequence[str]) -> int:
-        """Return how many of the links with these codes have a tag."""
+    async def find_among(self, tag: str, codes: Sequence[str]) -> Sequence[str]:
+        """Return those of these codes whose links have a tag, in any order."""
+        ...
+
+    async def is_any_purged(self, codes: Collection[str]) -> bool:
+        """Return whether one of these links has been purged. Its records may then have been deleted."""
         ...
 
     async def find_most_clicked(self, tag: str, limit: int) -> Sequence[str]:
@@ -74,12 +81,43 @@ class _Entry:
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)  # so that requests at the same time read a day only once
 
 
+@dataclass(frozen=True, slots=True)
+class _Change:
+    """The links that have got or lost a tag."""
+
+    added: Sequence[str]
+    removed: Sequence[str]
+    is_kept: Sequence[bool]  # for each of the previous links
+
+    @classmethod
+    def between(cls, before: Sequence[str], after: frozenset[str]) -> "_Change":
+        removed = [code for code in before if code not in after]
+        return cls(sorted(after.difference(before)), removed, [code in after for code in before])
+
+    @property
+    def codes(self) -> Sequence[str]:
+        return [*self.added, *self.removed]
+
+    def apply(self, total: DaySum, records: Mapping[str, DayRecord]) -> DaySum:
+        """Return the sum of a day after the change. `records` has the records of the changed links, by code."""
+        added = [records.get(code, {}) for code in self.added]
+        numbers = dict(total.record)
+        for code in self.removed:
+            subtract_numbers(numbers, records.get(code, {}))
+        for record in added:
+            add_numbers(numbers, record)
+        if total.detail is Detail.TOTALS:
+            return _only_totals(DaySum(numbers, total.detail))
+        by_link = (*compress(chain(total.by_link, repeat(0)), self.is_kept), *map(_clicks_by_people, added))
+        return DaySum(_without_rare_values(numbers) if any(added) else numbers, total.detail, by_link)
+
+
 class LinkGroups:
     """Adds up the records of the links in a group, separately for each day.
 
-    The sum of a day is reused until another click is counted for this day, or until the links change. `store` computes
-    the sums of past days in advance, so a page usually reads only the records of the current day. `clock` returns
-    seconds. Every method raises Unavailable if a database does not answer.
+    The sum of a day is reused until another click is counted for this day. If a link gets or loses the tag, its records
+    are added or subtracted. `store` computes the sums of past days in advance, so a page usually reads only the records
+    of the current day. `clock` returns seconds. Every method raises Unavailable if a database does not answer.
     """
 
     def __init__(
@@ -98,12 +136,15 @@ class LinkGroups:
         self._entries: OrderedDict[str, _Entry] = OrderedDict()
 
     async def find(self, tag: str) -> LinkGroup:
-        """Return the links with a tag. If there are too many, reuse the last selection if it is still valid."""
+        """Return the links with a tag. If there are too many, reuse the last selection unless it has shrunk a lot."""
         sums = (await self._entry(tag)).sums
-        codes = sums.codes  # another request may change them during the query
-        if sums.is_capped and await self._index.count_among(tag, codes) == len(codes):
-            return LinkGroup(tag, frozenset(codes), is_capped=True)
-        return await self._choose_links(tag)
+        if not sums.is_capped:
+            return await self._choose_links(tag)
+        chosen = sums.codes  # another request may change them during the query
+        kept = frozenset(await self._index.find_among(tag, chosen))
+        if len(kept) == len(chosen):
+            return LinkGroup(tag, kept, is_capped=True)
+        return await self._choose_links(tag, kept)
 
     async def days(self, group: LinkGroup, days: range, today: int, detail: Detail) -> Mapping[int, DayRecord]:
         """Return the sums by day. Days that have been merged into months are not supported."""
@@ -166,11 +207,14 @@ class LinkGroups:
             self._entries.popitem(last=False)
         return self._entries[tag]
 
-    async def _choose_links(self, tag: str) -> LinkGroup:
+    async def _choose_links(self, tag: str, kept: frozenset[str] = frozenset()) -> LinkGroup:
+        """Return all links with a tag, or a selection. `kept` is what remains of the previous selection."""
         codes = await self._index.find_codes(tag, MAX_LINKS + 1)
         if len(codes) <= MAX_LINKS:
             return LinkGroup(tag, frozenset(codes))
-        return LinkGroup(tag, frozenset(await self._index.find_most_clicked(tag, MAX_LINKS)), is_capped=True)
+        if len(kept) < _MIN_SHARE_KEPT * MAX_LINKS:
+            kept = frozenset(await self._index.find_most_clicked(tag, MAX_LINKS))
+        return LinkGroup(tag, kept, is_capped=True)
 
     async def _forget_changed_days(self, sums: Sums, today: int) -> None:
         """Forget the sums of the days on which the clicks on all links have changed since the last check."""
@@ -182,21 +226,32 @@ class LinkGroups:
         sums.all_clicks = now
 
     async def _set_links(self, sums: Sums, group: LinkGroup, today: int) -> None:
-        """Change the links of the sums. If links are only added, keep the days on which these have no clicks."""
-        if not group.codes.issuperset(sums.codes):
-            sums.codes, sums.by_day = (), {}
-        added = sorted(group.codes.difference(sums.codes))
-        if added and sums.by_day:
-            days = range(min(sums.by_day), max(sums.by_day) + 1)
-            found = await read_daily_clicks(self._repository, self._archive, added, days, today)
-            changed = {day for by_day in found.values() for day in by_day}
-            sums.by_day = {day: total for day, total in sums.by_day.items() if day not in changed}
-        sums.codes, sums.is_capped = (*sums.codes, *added), group.is_capped
+        """Change the links of the sums. Add the records of new links, and subtract those of removed links."""
+        change = _Change.between(sums.codes, group.codes)
+        if change.codes:
+            records = await self._read_change(change, sums, today)
+            # A record that has changed since it was added up must not be subtracted.
+            await self._forget_changed_days(sums, today)
+            sums.by_day = {
+                day: change.apply(total, records[day]) for day, total in sums.by_day.items() if day in records
+            }
+            sums.codes = (*compress(sums.codes, change.is_kept), *change.added)
+        sums.is_capped = group.is_capped
+
+    async def _read_change(self, change: _Change, sums: Sums, today: int) -> Mapping[int, Mapping[str, DayRecord]]:
+        """Return the records of the changed links by day and code, or nothing if all days must be added up again."""
+        if not sums.by_day or len(change.codes) > sum(change.is_kept):
+            return {}
+        records: dict[int, Mapping[str, DayRecord]] = {}
+        for step in _steps(sorted(sums.by_day), max(_RECORDS_PER_STEP // len(change.codes), _DAYS_PER_STEP)):
+            records |= await self._read(change.codes, step, today, with_quarter_hours=True)
+        # Check this last, because records are deleted only after their link has been purged.
+        return {} if change.removed and await self._index.is_any_purged(change.removed) else records
 
     async def _fill(self, sums: Sums, days: range, today: int, detail: Detail) -> None:
         """Add up the days that are missing, or that have too little detail."""
         missing = [day for day in days if day not in sums.by_day or sums.by_day[day].detail < detail]
-        for step in _steps(missing):
+        for step in _steps(missing, _DAYS_PER_STEP):
             if detail is Detail.TOTALS:
                 sums.by_day.update(await self._add_up_totals(sums.codes, step, today))
             else:
@@ -238,11 +293,11 @@ class LinkGroups:
         return records
 
 
-def _steps(days: Sequence[int]) -> Sequence[range]:
-    """Split sorted days into short ranges of consecutive days."""
+def _steps(days: Sequence[int], max_days: int) -> Sequence[range]:
+    """Split sorted days into ranges of consecutive days."""
     steps: list[range] = []
     for day in days:
-        if steps and steps[-1].stop == day and len(steps[-1]) < _DAYS_PER_STEP:
+        if steps and steps[-1].stop == day and len(steps[-1]) < max_days:
             steps[-1] = range(steps[-1].start, day + 1)
         else:
             steps.append(range(day, day + 1))
@@ -262,5 +317,12 @@ def _add_up(records: Sequence[DayRecord], detail: Detail) -> DaySum:
     total: dict[str, int] = {}
     for record in records:
         add_numbers(total, record)
-    by_link = tuple(record.get(CLICKS, 0) - record.get(BOTS, 0) for record in records)
-    return DaySum({**merge([total]), **only_quarter_hours(total)}, detail, by_link)
+    return DaySum(_without_rare_values(total), detail, tuple(map(_clicks_by_people, records)))
+
+
+def _without_rare_values(total: DayRecord) -> DayRecord:
+    return {**merge([total]), **only_quarter_hours(total)}
+
+
+def _clicks_by_people(record: DayRecord) -> int:
+    return record.get(CLICKS, 0) - record.get(BOTS, 0)

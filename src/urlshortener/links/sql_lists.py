@@ -131,13 +131,15 @@ class SqlLinkLists:
         return rows
 
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
-        query = ListQuery([links.c.code], self._conditions(selection), limit, sort or CREATED, is_sorted=bool(sort))
+        conditions = self._conditions(selection)
+        if selection.codes is not None and sort is None:  # the index of codes is fastest
+            statement = select(links.c.code).where(*conditions.all(checked=conditions.terms)).limit(limit)
+            return [row[0] for row in await self._read(statement)]
+        query = ListQuery([links.c.code], conditions, limit, sort or CREATED, is_sorted=bool(sort))
         return [row[0] for row in await self._list(query)]
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
-        if selection.codes is not None:  # the index of codes is fastest
-            return await self._count(conditions.all(checked=conditions.terms), limit)
         if limit is None:
             sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions)
             return await self._count(await self._for_all_matches(sample))

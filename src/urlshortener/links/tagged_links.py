@@ -1,7 +1,8 @@
 """Finds the links whose clicks are added up for a tag."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
+from urlshortener.links.link import PURGED_TARGET
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.selection import CLICKS, LinkFilter
 from urlshortener.principal import FIRST_SPACE
@@ -19,8 +20,11 @@ class TaggedLinks:
     async def find_codes(self, tag: str, limit: int) -> Sequence[str]:
         return await self._repository.find_codes(LinkFilter(tag=tag, space=FIRST_SPACE), limit)
 
-    async def count_among(self, tag: str, codes: Sequence[str]) -> int:
-        return await self._repository.count(LinkFilter(tag=tag, codes=tuple(codes), space=FIRST_SPACE))
+    async def find_among(self, tag: str, codes: Sequence[str]) -> Sequence[str]:
+        return await self._repository.find_codes(LinkFilter(tag=tag, codes=tuple(codes), space=FIRST_SPACE), len(codes))
+
+    async def is_any_purged(self, codes: Collection[str]) -> bool:
+        return any(link.target == PURGED_TARGET for link in (await self._repository.find_many(codes)).values())
 
     async def find_most_clicked(self, tag: str, limit: int) -> Sequence[str]:
         return await self._repository.find_codes(LinkFilter(tag=tag, space=FIRST_SPACE), limit, CLICKS)
