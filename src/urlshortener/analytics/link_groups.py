@@ -227,8 +227,8 @@ class LinkGroups:
 
     async def _set_links(self, sums: Sums, group: LinkGroup, today: int) -> None:
         """Change the links of the sums. Add the records of new links, and subtract those of removed links."""
-        change = _Change.between(sums.codes, group.codes)
-        if change.codes:
+        if group.codes != frozenset(sums.codes):
+            change = _Change.between(sums.codes, group.codes)
             records = await self._read_change(change, sums, today)
             # A record that has changed since it was added up must not be subtracted.
             await self._forget_changed_days(sums, today)

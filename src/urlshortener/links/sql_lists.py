@@ -134,7 +134,7 @@ class SqlLinkLists:
         conditions = self._conditions(selection)
         if selection.codes is not None and sort is None:  # the index of codes is fastest
             statement = select(links.c.code).where(*conditions.all(checked=conditions.terms)).limit(limit)
-            return [row[0] for row in await self._read(statement)]
+            return [row[0] for row in await self._read(statement, is_fast=True)]
         query = ListQuery([links.c.code], conditions, limit, sort or CREATED, is_sorted=bool(sort))
         return [row[0] for row in await self._list(query)]
 

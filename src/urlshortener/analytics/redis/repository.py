@@ -63,6 +63,7 @@ _DAY_SECONDS = 86_400
 _LOADING = "us:loading"  # this key exists during a load
 _KEYS_PER_SCAN = 1_000
 
+_decode_record = msgspec.msgpack.Decoder(dict[str, int]).decode
 _decode_clicks = msgspec.msgpack.Decoder(DayClicks).decode
 _decode_days = msgspec.msgpack.Decoder(list[tuple[int, str, msgspec.Raw]]).decode
 
@@ -389,10 +390,6 @@ def _kept_days(first: int, last: int) -> range:
     """The days from `first` to `last` inclusive that may have records."""
     today = day_number(utc_now())
     return range(max(first, today - _DAYS_KEPT), min(last, today + 1) + 1)
-
-
-def _decode_record(packed: bytes | msgspec.Raw) -> DayRecord:
-    return msgspec.msgpack.decode(packed, type=dict[str, int])
 
 
 def _span(quarter_hour: int) -> int:
