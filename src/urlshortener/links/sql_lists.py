@@ -4,6 +4,7 @@ The fastest query depends on how many links match. Neither database can estimate
 statistics at all. So this module checks a sample of links and chooses the query (docs/decisions/0019-finding-links.md).
 """
 
+import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
@@ -47,7 +48,7 @@ class SqlLinkLists:
     def __init__(self, database: Database, now: Callable[[], datetime]) -> None:
         self._database = database
         self._now = now
-        self._last_sample: tuple[LinkFilter | None, Rows] = None, []
+        self._last_sample: FilterSample | None = None
 
     async def page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
@@ -165,11 +166,13 @@ class SqlLinkLists:
         return await self.count(replace(selection, text="", tag=None, domain=None), _MANY) == _MANY
 
     async def _sample(self, conditions: FilterConditions, *, may_reuse: bool = False) -> FilterSample:
-        selection, rows = self._last_sample
-        if not may_reuse or selection != conditions.selection:
-            rows = await self._read(conditions.sample_statement(SAMPLE_SIZE))
-            self._last_sample = conditions.selection, rows
-        return FilterSample.from_rows(conditions, rows)
+        last = self._last_sample
+        if may_reuse and last and last.filter.selection == conditions.selection:
+            return replace(last, filter=replace(conditions, parts=last.filter.parts))
+        rows = await self._read(conditions.sample_statement(SAMPLE_SIZE))
+        sample = self._last_sample = FilterSample.from_rows(conditions, rows)
+        await asyncio.sleep(0)  # the next statement takes as long to build, and redirects should not wait for both
+        return sample
 
     def _conditions(self, selection: LinkFilter) -> FilterConditions:
         return FilterConditions(self._database, selection, self._now())
