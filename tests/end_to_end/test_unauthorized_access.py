@@ -37,10 +37,9 @@ def test_a_revoked_key_stops_working_in_both_services_within_a_second(chromium: 
             return {httpx.get(path, headers=key, timeout=5).status_code for path in paths}
 
         assert statuses() == {200}
-        page.wait_for_load_state()
-        with page.expect_event("dialog"):
-            page.once("dialog", lambda dialog: dialog.accept())
-            page.get_by_role("button", name="Revoke Newsletter").click()
+        page.get_by_role("button", name="Revoke Newsletter").click()
+        page.get_by_role("button", name="Revoke", exact=True).click()
+        expect(page.get_by_role("heading", name="API keys")).to_be_visible()
         expect(page.get_by_role("button", name="Revoke Newsletter")).to_have_count(0)
         time.sleep(1)
         assert statuses() == {401}

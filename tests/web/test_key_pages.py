@@ -18,7 +18,9 @@ async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncCl
     assert 'href="http://s.example/docs"' in page.text
     assert "Newsletter · Only read created Nov 23, 2026 by admin, never used, ends Jan 1, 2031" in text_of(page)
     [key] = re.findall('name="revoke" value="([^"]*)"', page.text)
-    assert (await browser.post("/ui/keys", data={"revoke": key})).status_code == 303
+    assert "Revoke the key “Newsletter”?" in text_of(await browser.post("/ui/keys", data={"revoke": key}))
+    assert "Newsletter" in text_of(await browser.get("/ui/keys"))
+    assert (await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"})).status_code == 303
     assert "Newsletter" not in text_of(await browser.get("/ui/keys"))
 
 

@@ -71,7 +71,9 @@ async def test_a_new_password_does_not_bring_back_a_removed_person(browser: http
 async def test_an_admin_who_gives_up_the_role_returns_to_the_list(visitor: httpx.AsyncClient, people: People) -> None:
     await sign_in(visitor, people, Role.ADMIN)
     [person] = await people.list(ADMIN)
-    changed = await visitor.post("/ui/people", data={"change": str(person.id), "role": "viewer"})
+    change = {"change": str(person.id), "role": "viewer"}
+    assert "Change your own role?" in text_of(await visitor.post("/ui/people", data=change))
+    changed = await visitor.post("/ui/people", data={**change, "confirmed": "yes"})
     assert changed.headers["Location"] == "/ui"
 
 
@@ -219,7 +221,9 @@ async def test_admins_change_roles_and_remove_people(browser: httpx.AsyncClient,
     assert [each.role for each in await people.list(ADMIN)] == ["editor"]
     assert "/ui/invitation/" in (await browser.post("/ui/people", data={"email": ANA})).text
     assert [each.role for each in await people.list(ADMIN)] == ["editor"], "a new password keeps the role"
-    await browser.post("/ui/people", data={"remove": str(ana.id)})
+    assert f"Remove {ANA}?" in text_of(await browser.post("/ui/people", data={"remove": str(ana.id)}))
+    assert len(await people.list(ADMIN)) == 1
+    await browser.post("/ui/people", data={"remove": str(ana.id), "confirmed": "yes"})
     assert await people.list(ADMIN) == []
     assert "Enter an e-mail address" in (await browser.post("/ui/people", data={"email": "ana"})).text
 

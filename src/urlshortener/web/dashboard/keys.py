@@ -3,6 +3,7 @@
 import shlex
 from collections.abc import Callable, Mapping
 from datetime import datetime
+from uuid import UUID
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -14,7 +15,7 @@ from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import KEYS
 from urlshortener.web.dashboard.forms import parse_id, read_form
 from urlshortener.web.dashboard.link_form import error_messages, read_end
-from urlshortener.web.dashboard.render import reader_zone, redirect, render
+from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
 _ROLES = {
@@ -40,8 +41,7 @@ class KeyPages:
         """Create or revoke a key."""
         form = await read_form(request)
         if "revoke" in form:
-            await self._keys.revoke(principal, parse_id(form["revoke"]))
-            return redirect(KEYS)
+            return await self._revoke(principal, parse_id(form["revoke"]), is_confirmed="confirmed" in form)
         try:
             role = Role(form["role"]) if form.get("role") in _ROLES else Role.VIEWER
             end = read_end(form["end"], reader_zone(request)) if form.get("end") else None
@@ -50,6 +50,15 @@ class KeyPages:
             return await self._page(request, principal, form, error=error)
         example = _example(self._public_url.of(request.scope), secret, role)
         return await self._page(request, principal, {}, secret=secret, example=example)
+
+    async def _revoke(self, principal: Principal, key_id: UUID, *, is_confirmed: bool) -> Response:
+        key = next((key for key in await self._keys.list(principal) if key.id == key_id), None)
+        if key and not is_confirmed:
+            question = Message("Revoke the key “%(name)s”?", name=key.name)
+            consequence = Message("Programs that use this key will stop working.")
+            return await ask_to_confirm(KEYS, {"revoke": key_id}, question, consequence, Message("Revoke"))
+        await self._keys.revoke(principal, key_id)
+        return redirect(KEYS)
 
     async def _page(
         self,

@@ -1,11 +1,12 @@
 """The page on which admins invite people, change their roles and remove them."""
 
 from collections.abc import Mapping
+from uuid import UUID
 
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.accounts.people import People
+from urlshortener.accounts.people import People, Person
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
@@ -13,7 +14,7 @@ from urlshortener.web.dashboard import HOME, PEOPLE
 from urlshortener.web.dashboard.forms import parse_id, read_form
 from urlshortener.web.dashboard.labels import ROLE_NAMES
 from urlshortener.web.dashboard.link_form import error_messages
-from urlshortener.web.dashboard.render import redirect, render
+from urlshortener.web.dashboard.render import ask_to_confirm, redirect, render
 from urlshortener.web.dashboard.sign_in import INVITATION
 from urlshortener.web.public_url import PublicUrl
 
@@ -40,13 +41,9 @@ class PeoplePages:
         form = await read_form(request)
         role = Role(form["role"]) if form.get("role") in _ROLES else None
         if "remove" in form:
-            await self._people.remove(principal, parse_id(form["remove"]))
-            return redirect(PEOPLE)
+            return await self._remove(principal, parse_id(form["remove"]), is_confirmed="confirmed" in form)
         if "change" in form and role:
-            person_id = parse_id(form["change"])
-            await self._people.change_role(principal, person_id, role)
-            me = await self._people.find(principal.name) or principal
-            return redirect(f"{PEOPLE}?saved={person_id}" if me.has(Role.ADMIN) else HOME)
+            return await self._change_role(principal, parse_id(form["change"]), role, is_confirmed="confirmed" in form)
         try:
             email = form.get("reset") or form.get("email", "")
             known = await self._people.find(email)  # a password reset does not change the role
@@ -62,6 +59,29 @@ class PeoplePages:
             else email
         )
         return await self._page(principal, {}, link, invited)
+
+    async def _remove(self, principal: Principal, person_id: UUID, *, is_confirmed: bool) -> Response:
+        person = await self._find(principal, person_id)
+        if person and not is_confirmed:
+            question = Message("Remove %(name)s?", name=person.email)
+            consequence = Message("This person will lose access.")
+            return await ask_to_confirm(PEOPLE, {"remove": person_id}, question, consequence, Message("Remove"))
+        await self._people.remove(principal, person_id)
+        return redirect(PEOPLE)
+
+    async def _change_role(self, principal: Principal, person_id: UUID, role: Role, *, is_confirmed: bool) -> Response:
+        person = await self._find(principal, person_id)
+        loses_page = person is not None and person.email == principal.name and role is not Role.ADMIN
+        if loses_page and not is_confirmed:
+            question, consequence = Message("Change your own role?"), Message("Only admins can open the page “People”.")
+            return await ask_to_confirm(
+                PEOPLE, {"change": person_id, "role": role}, question, consequence, Message("Save")
+            )
+        await self._people.change_role(principal, person_id, role)
+        return redirect(HOME if loses_page else f"{PEOPLE}?saved={person_id}")
+
+    async def _find(self, principal: Principal, person_id: UUID) -> Person | None:
+        return next((person for person in await self._people.list(principal) if person.id == person_id), None)
 
     async def _page(
         self,

@@ -5,6 +5,7 @@ import gzip
 import hashlib
 import re
 import time
+from collections.abc import Mapping
 from contextvars import ContextVar
 from datetime import UTC, tzinfo
 from functools import cache
@@ -114,6 +115,15 @@ def load_dashboard(language: str) -> None:
 async def render(template: str, *, status: int = 200, **values: Any) -> Response:
     """Render a page. After an error, a form is shown again with status 200, because browsers log error statuses."""
     return html_response(await render_text(template, **values), status)
+
+
+async def ask_to_confirm(
+    path: str, fields: Mapping[str, object], question: str, consequence: str, action: str
+) -> Response:
+    """Render a question. The button with the label `action` sends the fields and the field `confirmed` to `path`."""
+    return await render(
+        "confirm.html", path=path, fields=fields, question=question, consequence=consequence, action=action
+    )
 
 
 def html_response(content: str, status: int = 200) -> Response:

@@ -161,14 +161,6 @@ document.addEventListener("htmx:afterSettle", () => {
 
 // ---- forms
 
-// Unlike hx-confirm, this also works before htmx has processed a new page.
-document.addEventListener("submit", (event) => {
-  const question = event.target.dataset.confirm;
-  if (!question || confirm(question)) return;
-  event.preventDefault();
-  event.stopPropagation();
-}, { capture: true });
-
 // Larger files would be refused only after they were sent.
 document.addEventListener("change", (event) => {
   const file = event.target.files?.[0];
@@ -300,6 +292,22 @@ document.addEventListener("input", (event) => {
 });
 
 // ---- list of links
+
+// After a search or another order, the links that are still listed stay selected, and the typed tag stays too.
+let selectedCodes = [];
+let typedTag = "";
+
+document.addEventListener("htmx:beforeSwap", ({ target }) => {
+  if (target.id !== "links") return;
+  selectedCodes = [...target.querySelectorAll(".links :checked")].map((box) => box.value);
+  typedTag = document.getElementById("tag")?.value ?? "";
+});
+
+document.addEventListener("htmx:afterSwap", ({ target }) => {
+  if (target.id !== "links") return;
+  for (const box of target.querySelectorAll(".links [type=checkbox]")) box.checked = selectedCodes.includes(box.value);
+  for (const field of target.querySelectorAll("#tag")) field.value = typedTag;
+});
 
 // Downloads are not swapped into the page.
 document.addEventListener("submit", (event) => {
