@@ -8,6 +8,7 @@ import sqlite3
 import time
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
+from itertools import pairwise
 from typing import Any
 from urllib.parse import urlencode
 
@@ -33,8 +34,8 @@ TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
     "A quarter of the links have clicks, and there are 256 tags with about 240 links each. The newest links and those "
     "with the requested tags were followed on each of the last 60 days. Their sums are stored in advance by an "
-    "hourly job, whose duration includes a pause of 50 ms after each tag. If a tag loses a link, the first view "
-    "has to add up all its days, until the job runs again. `Updates` are the requests that an open page "
+    "hourly job, whose duration includes a pause of 50 ms after each tag. If a tag gets or loses a link, the first "
+    "view also reads the days of this link, until the job runs again. `Updates` are the requests that an open page "
     "sends every few seconds. "
     "`Different searches` are parts of the code, tags or target of random links. `Different views` combine such a "
     "search, the tag of a random link, a state and an order at random. Each of the other rows repeats one request. "
@@ -114,7 +115,7 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
     _measure_searches(run, database, api, count)
     _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)
     _measure_views(run, database, api, pages, count)
-    _measure_first_views(run, database, pages)
+    _measure_first_views(run, f"{database}, first view", pages)
     _measure_updates(run, database, api, pages)
     _measure_changed_tags(run, database, api, pages)
 
@@ -167,23 +168,27 @@ def _wait_for_tag_sums(run: Run, name: str, service: Service) -> None:
     run.figure(name, "s", [float(durations()[0])], scales=False)
 
 
-def _measure_first_views(run: Run, database: str, service: Service) -> None:
+def _measure_first_views(run: Run, what: str, service: Service) -> None:
     """View more tags in turn than the service keeps in memory, so that each view is like the first."""
     paths = [f"/ui/tags/{tag}" for tag in (_LARGE_TAG, *_TAGS[1:])]
     with signed_in(service.urls[0]) as client:
         rounds = [[response_ms(client, path) for path in paths] for _ in range(run.scaled(_FIRST_VIEWS) + 1)]
-    _add_p95(run, f"{database}, first view of a tag", [took for times in rounds for took in times[1:]], _FAST_MS)
-    _add_p95(run, f"{database}, first view of a tag with 4,800 links", [times[0] for times in rounds], _FAST_MS)
+    _add_p95(run, f"{what}: a tag", [took for times in rounds for took in times[1:]], _FAST_MS)
+    _add_p95(run, f"{what}: a tag with 4,800 links", [times[0] for times in rounds], _FAST_MS)
 
 
 def _measure_changed_tags(run: Run, database: str, api: Service, pages: Service) -> None:
-    """Remove a link from each tag. Then the stored sums cannot be used."""
+    """Move the most clicked link of each tag to the next tag. The large tag loses one link too."""
     with signed_in(api.urls[0]) as client:
-        for tag in _TAGS[1:]:
-            link = client.get("/api/v1/urls", params={"tag": tag, "limit": 1}).json()["items"][0]
-            client.patch(f"/api/v1/urls/{link['code']}", json={"tags": [_TAG]}).raise_for_status()
-    paths = [f"/ui/tags/{tag}" for tag in _TAGS[1:]]
-    _measure_together(run, f"{database}, first view of a tag after it has lost a link", pages, paths, _FAST_MS)
+
+        def most_clicked(tag: str) -> str:
+            query = {"tag": tag, "sort": "clicks", "limit": "1"}
+            return str(client.get("/api/v1/urls", params=query).json()["items"][0]["code"])
+
+        new_tags = {most_clicked(tag): [other, _LARGE_TAG] for tag, other in pairwise([*_TAGS, _TAGS[0]])}
+        for code, tags in {**new_tags, most_clicked(_LARGE_TAG): []}.items():
+            client.patch(f"/api/v1/urls/{code}", json={"tags": tags}).raise_for_status()
+    _measure_first_views(run, f"{database}, first view after a change of links", pages)
 
 
 def _measure_updates(run: Run, database: str, shortener: Service, pages: Service) -> None:

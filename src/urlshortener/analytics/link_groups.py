@@ -35,7 +35,8 @@ _STORED_DAYS_IN_DETAIL = 31  # the comparison needs only totals, except around i
 _MAX_IN_MEMORY = 8  # the sums of a tag may need a few megabytes
 _MIN_SHARE_KEPT = 0.9  # if a smaller share of the chosen links still has the tag, the links are chosen again
 _DAYS_PER_STEP = 4
-_RECORDS_PER_STEP = 500
+_RECORDS_PER_READ = 500
+_RECORDS_PER_SUM_STEP = 100
 _CHECK_SECONDS = 2.0  # how often sums are checked for new clicks; in between, all parts of a page use the same sums
 
 
@@ -243,7 +244,7 @@ class LinkGroups:
         if not sums.by_day or len(change.codes) > sum(change.is_kept):
             return {}
         records: dict[int, Mapping[str, DayRecord]] = {}
-        for step in _steps(sorted(sums.by_day), max(_RECORDS_PER_STEP // len(change.codes), _DAYS_PER_STEP)):
+        for step in _steps(sorted(sums.by_day), max(_RECORDS_PER_READ // len(change.codes), _DAYS_PER_STEP)):
             records |= await self._read(change.codes, step, today, with_quarter_hours=True)
         # Check this last, because records are deleted only after their link has been purged.
         return {} if change.removed and await self._index.is_any_purged(change.removed) else records
@@ -268,8 +269,7 @@ class LinkGroups:
             detail = Detail.QUARTER_HOURS
         sums = {}
         for day, records in (await self._read(codes, days, today, detail is Detail.QUARTER_HOURS)).items():
-            sums[day] = _add_up([records.get(code, {}) for code in codes], detail)
-            await asyncio.sleep(0)  # so that other tasks can run in between
+            sums[day] = await _add_up([records.get(code, {}) for code in codes], detail)
         return sums
 
     async def _read(
@@ -313,9 +313,11 @@ def _totals(clicks: Collection[DayClicks]) -> DaySum:
     return DaySum(record, Detail.TOTALS)
 
 
-def _add_up(records: Sequence[DayRecord], detail: Detail) -> DaySum:
+async def _add_up(records: Sequence[DayRecord], detail: Detail) -> DaySum:
     total: dict[str, int] = {}
-    for record in records:
+    for position, record in enumerate(records):
+        if position % _RECORDS_PER_SUM_STEP == 0:
+            await asyncio.sleep(0)  # so that other tasks can run in between
         add_numbers(total, record)
     return DaySum(_without_rare_values(total), detail, tuple(map(_clicks_by_people, records)))
 
