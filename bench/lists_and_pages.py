@@ -34,7 +34,7 @@ TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
     "A quarter of the links have clicks, and there are 256 tags with about 240 links each. The newest links and those "
     "with the requested tags were followed on each of the last 60 days. Their sums are stored in advance by an "
-    "hourly job, whose duration includes a pause of 50 ms after each tag. If a tag gets or loses a link, the first "
+    "hourly job, whose duration includes a pause of 50 ms after each tag. If a tag gains or loses a link, the first "
     "view also reads the days of this link, until the job runs again. `Updates` are the requests that an open page "
     "sends every few seconds. "
     "`Different searches` are parts of the code, tags or target of random links. `Different views` combine such a "
@@ -188,7 +188,7 @@ def _measure_changed_tags(run: Run, database: str, api: Service, pages: Service)
         new_tags = {most_clicked(tag): [other, _LARGE_TAG] for tag, other in pairwise([*_TAGS, _TAGS[0]])}
         for code, tags in {**new_tags, most_clicked(_LARGE_TAG): []}.items():
             client.patch(f"/api/v1/urls/{code}", json={"tags": tags}).raise_for_status()
-    _measure_first_views(run, f"{database}, first view after a change of links", pages)
+    _measure_first_views(run, f"{database}, first view after its links have changed", pages)
 
 
 def _measure_updates(run: Run, database: str, shortener: Service, pages: Service) -> None:

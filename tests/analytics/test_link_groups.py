@@ -183,7 +183,7 @@ async def test_with_stored_sums_the_first_view_of_another_process_reads_only_tod
 
 @pytest.mark.parametrize("is_archived", [False, True])
 @pytest.mark.parametrize("tagged", [("cat",), ("cat", "dog", "fox")])
-async def test_if_a_link_gets_or_loses_the_tag_the_records_of_other_links_are_not_read_again(
+async def test_if_a_link_gains_or_loses_the_tag_the_records_of_other_links_are_not_read_again(
     zoo: Zoo, tagged: tuple[str, ...], is_archived: bool
 ) -> None:
     for days in (30, 15):  # the stored sums of the first day have only totals
@@ -199,6 +199,32 @@ async def test_if_a_link_gets_or_loses_the_tag_the_records_of_other_links_are_no
     assert await zoo.days_read_by_view() == [TODAY + 45]
     assert await zoo.view() == dict.fromkeys((TODAY, TODAY + 30), 3 * len(tagged) - 2)
     assert await zoo.records() == await zoo.records_from_scratch()
+
+
+async def test_if_many_links_gain_the_tag_only_the_days_of_their_clicks_are_read_again(
+    zoo: Zoo, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(link_groups, "_MAX_ADJUSTED_LINKS", 1)
+    await zoo.follow("cat", "fox", days_ago=2)
+    await zoo.store()
+    await zoo.set_tags("fox", "pets")
+    await zoo.set_tags("owl", "pets")
+    assert await zoo.days_read_by_view() == [TODAY - 2, TODAY]
+    assert await zoo.view() == {TODAY - 2: 2}
+
+
+async def test_the_job_restores_values_that_a_removed_link_had_displaced(
+    zoo: Zoo, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await zoo.follow("cat", days_ago=1)
+    await zoo.follow("dog", "dog", days_ago=1, source="spam.example")
+    monkeypatch.setattr(day_record, "MAX_VALUES", 1)
+    await zoo.store()
+    await zoo.set_tags("fox", "pets")
+    await zoo.set_tags("dog")
+    assert (await zoo.records())[TODAY - 1]["0other"] == 1
+    await zoo.store()
+    assert (await zoo.records())[TODAY - 1]["0news.example"] == 1
 
 
 async def test_a_click_that_is_not_in_the_sum_yet_is_not_subtracted(zoo: Zoo) -> None:
@@ -300,15 +326,19 @@ async def test_a_large_tag_keeps_its_selection_after_it_has_lost_a_few_links(
     zoo: Zoo, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(link_groups, "MAX_LINKS", 2)
-    monkeypatch.setattr(link_groups, "_MIN_SHARE_KEPT", 0.5)
     for code in CODES:
         await zoo.set_tags(code, "pets")
     await zoo.store()
     lost, kept = (await zoo.groups.find("pets")).codes
     await zoo.set_tags(lost)
     assert await zoo.groups.find("pets") == link_groups.LinkGroup("pets", frozenset({kept}), is_capped=True)
-    await zoo.set_tags(kept)
-    assert await zoo.groups.find("pets") == link_groups.LinkGroup("pets", frozenset(CODES) - {lost, kept})
+    await zoo.view()
+    await zoo.set_tags(lost, "pets")
+    assert (await zoo.groups.find("pets")).codes == {lost, kept}
+    other, _ = set(CODES) - {lost, kept}
+    await zoo.set_tags(lost)
+    await zoo.set_tags(other)
+    assert await zoo.groups.find("pets") == link_groups.LinkGroup("pets", frozenset(CODES) - {lost, other})
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -101,14 +101,15 @@ def add_numbers(total: dict[str, int], record: DayRecord) -> None:
 
 
 def subtract_numbers(total: dict[str, int], record: DayRecord) -> None:
-    """Subtract a record from a sum that includes it. Clicks with a value that the sum lacks are taken from OTHER."""
+    """Subtract a record from a sum that includes it. If the sum lacks a value, subtract its clicks from OTHER."""
     for key, number in record.items():
-        missing = number - _take(total, key, number)
-        if missing and len(key) > 1 and key < LINK:
-            _take(total, key[0] + OTHER, missing)
+        missing = number - _subtract_up_to(total, key, number)
+        is_value = len(key) > 1 and key[0] < LINK
+        if missing and is_value:
+            _subtract_up_to(total, key[0] + OTHER, missing)
 
 
-def _take(total: dict[str, int], key: str, number: int) -> int:
+def _subtract_up_to(total: dict[str, int], key: str, number: int) -> int:
     """Subtract at most this number, and remove the key if nothing is left. Return how much was subtracted."""
     if total.get(key, 0) <= number:
         return total.pop(key, 0)

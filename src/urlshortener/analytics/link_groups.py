@@ -33,10 +33,9 @@ _MAX_STORED_TAGS = 1_000
 _STORED_DAYS = 60  # the page of a tag shows up to 30 days, and compares them with the previous 30
 _STORED_DAYS_IN_DETAIL = 31  # the comparison needs only totals, except around its last day
 _MAX_IN_MEMORY = 8  # the sums of a tag may need a few megabytes
-_MIN_SHARE_KEPT = 0.9  # if a smaller share of the chosen links still has the tag, the links are chosen again
+_MAX_ADJUSTED_LINKS = 25  # if more links have gained or lost a tag, its days are added up again
 _DAYS_PER_STEP = 4
-_RECORDS_PER_READ = 500
-_RECORDS_PER_SUM_STEP = 100
+_RECORDS_PER_STEP = 100
 _CHECK_SECONDS = 2.0  # how often sums are checked for new clicks; in between, all parts of a page use the same sums
 
 
@@ -52,7 +51,7 @@ class TagIndex(Protocol):
         ...
 
     async def find_among(self, tag: str, codes: Sequence[str]) -> Sequence[str]:
-        """Return those of these codes whose links have a tag, in any order."""
+        """Return the given codes whose links have this tag, in any order."""
         ...
 
     async def is_any_purged(self, codes: Collection[str]) -> bool:
@@ -78,26 +77,19 @@ class _Entry:
     """The sums of a tag in memory."""
 
     sums: Sums
+    selection: Sequence[str] = ()  # the links that were last chosen, if the tag has more than MAX_LINKS
     next_check: float = -math.inf
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)  # so that requests at the same time read a day only once
 
 
-@dataclass(frozen=True, slots=True)
 class _Change:
-    """The links that have got or lost a tag."""
+    """The links that have gained or lost a tag."""
 
-    added: Sequence[str]
-    removed: Sequence[str]
-    is_kept: Sequence[bool]  # for each of the previous links
-
-    @classmethod
-    def between(cls, before: Sequence[str], after: frozenset[str]) -> "_Change":
-        removed = [code for code in before if code not in after]
-        return cls(sorted(after.difference(before)), removed, [code in after for code in before])
-
-    @property
-    def codes(self) -> Sequence[str]:
-        return [*self.added, *self.removed]
+    def __init__(self, before: Sequence[str], after: frozenset[str]) -> None:
+        self.added = sorted(after.difference(before))
+        self.removed = [code for code in before if code not in after]
+        self._is_kept = [code in after for code in before]
+        self.codes = (*compress(before, self._is_kept), *self.added)  # after the change
 
     def apply(self, total: DaySum, records: Mapping[str, DayRecord]) -> DaySum:
         """Return the sum of a day after the change. `records` has the records of the changed links, by code."""
@@ -108,17 +100,17 @@ class _Change:
         for record in added:
             add_numbers(numbers, record)
         if total.detail is Detail.TOTALS:
-            return _only_totals(DaySum(numbers, total.detail))
-        by_link = (*compress(chain(total.by_link, repeat(0)), self.is_kept), *map(_clicks_by_people, added))
-        return DaySum(_without_rare_values(numbers) if any(added) else numbers, total.detail, by_link)
+            return _only_totals(numbers)
+        kept = compress(chain(total.by_link, repeat(0)), self._is_kept)  # `by_link` may lack zeros at its end
+        return DaySum(_without_rare_values(numbers), total.detail, (*kept, *map(_clicks_by_people, added)))
 
 
 class LinkGroups:
     """Adds up the records of the links in a group, separately for each day.
 
-    The sum of a day is reused until another click is counted for this day. If a link gets or loses the tag, its records
-    are added or subtracted. `store` computes the sums of past days in advance, so a page usually reads only the records
-    of the current day. `clock` returns seconds. Every method raises Unavailable if a database does not answer.
+    The sum of a day is reused until another click is counted for this day. If a few links gain or lose the tag, their
+    records are added or subtracted. `store` computes the sums of past days in advance, so a page usually reads only the
+    records of the current day. `clock` returns seconds. Every method raises Unavailable if a database does not answer.
     """
 
     def __init__(
@@ -137,15 +129,17 @@ class LinkGroups:
         self._entries: OrderedDict[str, _Entry] = OrderedDict()
 
     async def find(self, tag: str) -> LinkGroup:
-        """Return the links with a tag. If there are too many, reuse the last selection unless it has shrunk a lot."""
-        sums = (await self._entry(tag)).sums
-        if not sums.is_capped:
-            return await self._choose_links(tag)
-        chosen = sums.codes  # another request may change them during the query
-        kept = frozenset(await self._index.find_among(tag, chosen))
-        if len(kept) == len(chosen):
+        """Return the links with a tag. If there are too many, return those of the last selection that still have it."""
+        entry = await self._entry(tag)
+        kept = frozenset(await self._index.find_among(tag, entry.selection) if entry.selection else ())
+        if len(kept) == MAX_LINKS:
             return LinkGroup(tag, kept, is_capped=True)
-        return await self._choose_links(tag, kept)
+        group = await self._choose_links(tag, kept)
+        if not group.is_capped:
+            entry.selection = ()
+        elif group.codes != kept:
+            entry.selection = tuple(group.codes)
+        return group
 
     async def days(self, group: LinkGroup, days: range, today: int, detail: Detail) -> Mapping[int, DayRecord]:
         """Return the sums by day. Days that have been merged into months are not supported."""
@@ -179,7 +173,9 @@ class LinkGroups:
         await self._set_links(sums, await self._choose_links(tag), today)
         await self._fill(sums, in_detail, today, Detail.QUARTER_HOURS)
         await self._fill(sums, days, today, Detail.TOTALS)
-        sums.by_day = {day: sums.by_day[day] if day in in_detail else _only_totals(sums.by_day[day]) for day in days}
+        sums.by_day = {
+            day: sums.by_day[day] if day in in_detail else _only_totals(sums.by_day[day].record) for day in days
+        }
         sums.all_clicks = {day: clicks for day, clicks in sums.all_clicks.items() if day < today}
         if sums != before:
             await self._stored.save(tag, sums)
@@ -195,6 +191,7 @@ class LinkGroups:
             # Tomorrow can have clicks only if the clock of a shortener is ahead.
             last = today + 1 if entry.sums.all_clicks.get(today + 1, NO_CLICKS).clicks else today
             days = range(days.start, min(days.stop, last + 1))
+            await self._adjust(entry.sums, group, today)
             await self._set_links(entry.sums, group, today)
             await self._fill(entry.sums, days, today, detail)
             return Sums(entry.sums.codes, by_day={day: entry.sums.by_day[day] for day in days})
@@ -202,7 +199,8 @@ class LinkGroups:
     async def _entry(self, tag: str) -> _Entry:
         if tag not in self._entries:
             sums = await self._stored.load(tag)
-            self._entries.setdefault(tag, _Entry(sums))  # another request may have been faster
+            selection = sums.codes if sums.is_capped else ()
+            self._entries.setdefault(tag, _Entry(sums, selection))  # another request may have been faster
         self._entries.move_to_end(tag)
         if len(self._entries) > _MAX_IN_MEMORY:
             self._entries.popitem(last=False)
@@ -213,7 +211,7 @@ class LinkGroups:
         codes = await self._index.find_codes(tag, MAX_LINKS + 1)
         if len(codes) <= MAX_LINKS:
             return LinkGroup(tag, frozenset(codes))
-        if len(kept) < _MIN_SHARE_KEPT * MAX_LINKS:
+        if not kept or MAX_LINKS - len(kept) > _MAX_ADJUSTED_LINKS:
             kept = frozenset(await self._index.find_most_clicked(tag, MAX_LINKS))
         return LinkGroup(tag, kept, is_capped=True)
 
@@ -226,33 +224,42 @@ class LinkGroups:
         sums.by_day = {day: total for day, total in sums.by_day.items() if before.get(day) == now.get(day)}
         sums.all_clicks = now
 
-    async def _set_links(self, sums: Sums, group: LinkGroup, today: int) -> None:
-        """Change the links of the sums. Add the records of new links, and subtract those of removed links."""
-        if group.codes != frozenset(sums.codes):
-            change = _Change.between(sums.codes, group.codes)
-            records = await self._read_change(change, sums, today)
-            # A record that has changed since it was added up must not be subtracted.
-            await self._forget_changed_days(sums, today)
-            sums.by_day = {
-                day: change.apply(total, records[day]) for day, total in sums.by_day.items() if day in records
-            }
-            sums.codes = (*compress(sums.codes, change.is_kept), *change.added)
-        sums.is_capped = group.is_capped
+    async def _adjust(self, sums: Sums, group: LinkGroup, today: int) -> None:
+        """If a large tag has gained or lost only a few links, add or subtract their records.
 
-    async def _read_change(self, change: _Change, sums: Sums, today: int) -> Mapping[int, Mapping[str, DayRecord]]:
-        """Return the records of the changed links by day and code, or nothing if all days must be added up again."""
-        if not sums.by_day or len(change.codes) > sum(change.is_kept):
-            return {}
-        records: dict[int, Mapping[str, DayRecord]] = {}
-        for step in _steps(sorted(sums.by_day), max(_RECORDS_PER_READ // len(change.codes), _DAYS_PER_STEP)):
-            records |= await self._read(change.codes, step, today, with_quarter_hours=True)
-        # Check this last, because records are deleted only after their link has been purged.
-        return {} if change.removed and await self._index.is_any_purged(change.removed) else records
+        Totals stay exact. Breakdowns do not, if a sum or a record lacks some values. So the result is never stored.
+        """
+        changed = sorted(group.codes.symmetric_difference(sums.codes))
+        if not sums.by_day or len(sums.codes) < _MIN_LINKS_TO_STORE or not 0 < len(changed) <= _MAX_ADJUSTED_LINKS:
+            return
+        change, days = _Change(sums.codes, group.codes), range(min(sums.by_day), max(sums.by_day) + 1)
+        records = await self._read(changed, days, today, with_quarter_hours=True)
+        # Check after reading that no record has been deleted or changed since it was added up.
+        if change.removed and await self._index.is_any_purged(change.removed):
+            return
+        await self._forget_changed_days(sums, today)
+        adjusted = {}
+        for day, total in sums.by_day.items():
+            adjusted[day] = change.apply(total, records[day])
+            await asyncio.sleep(0)  # so that other tasks can run in between
+        sums.codes, sums.by_day = change.codes, adjusted
+
+    async def _set_links(self, sums: Sums, group: LinkGroup, today: int) -> None:
+        """Update the links of the sums. If links are only added, keep the days on which these have no clicks."""
+        if not group.codes.issuperset(sums.codes):
+            sums.codes, sums.by_day = (), {}
+        added = sorted(group.codes.difference(sums.codes))
+        if added and sums.by_day:
+            days = range(min(sums.by_day), max(sums.by_day) + 1)
+            found = await read_daily_clicks(self._repository, self._archive, added, days, today)
+            changed = {day for by_day in found.values() for day in by_day}
+            sums.by_day = {day: total for day, total in sums.by_day.items() if day not in changed}
+        sums.codes, sums.is_capped = (*sums.codes, *added), group.is_capped
 
     async def _fill(self, sums: Sums, days: range, today: int, detail: Detail) -> None:
         """Add up the days that are missing, or that have too little detail."""
         missing = [day for day in days if day not in sums.by_day or sums.by_day[day].detail < detail]
-        for step in _steps(missing, _DAYS_PER_STEP):
+        for step in _steps(missing):
             if detail is Detail.TOTALS:
                 sums.by_day.update(await self._add_up_totals(sums.codes, step, today))
             else:
@@ -293,19 +300,19 @@ class LinkGroups:
         return records
 
 
-def _steps(days: Sequence[int], max_days: int) -> Sequence[range]:
-    """Split sorted days into ranges of consecutive days."""
+def _steps(days: Sequence[int]) -> Sequence[range]:
+    """Split sorted days into short ranges of consecutive days."""
     steps: list[range] = []
     for day in days:
-        if steps and steps[-1].stop == day and len(steps[-1]) < max_days:
+        if steps and steps[-1].stop == day and len(steps[-1]) < _DAYS_PER_STEP:
             steps[-1] = range(steps[-1].start, day + 1)
         else:
             steps.append(range(day, day + 1))
     return steps
 
 
-def _only_totals(total: DaySum) -> DaySum:
-    return DaySum({key: total.record.get(key, 0) for key in (CLICKS, BOTS)}, Detail.TOTALS)
+def _only_totals(record: DayRecord) -> DaySum:
+    return DaySum({key: record.get(key, 0) for key in (CLICKS, BOTS)}, Detail.TOTALS)
 
 
 def _totals(clicks: Collection[DayClicks]) -> DaySum:
@@ -316,7 +323,7 @@ def _totals(clicks: Collection[DayClicks]) -> DaySum:
 async def _add_up(records: Sequence[DayRecord], detail: Detail) -> DaySum:
     total: dict[str, int] = {}
     for position, record in enumerate(records):
-        if position % _RECORDS_PER_SUM_STEP == 0:
+        if position % _RECORDS_PER_STEP == 0:
             await asyncio.sleep(0)  # so that other tasks can run in between
         add_numbers(total, record)
     return DaySum(_without_rare_values(total), detail, tuple(map(_clicks_by_people, records)))

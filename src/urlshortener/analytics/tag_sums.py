@@ -29,7 +29,7 @@ class Detail(IntEnum):
 class DaySum:
     record: DayRecord
     detail: Detail
-    # The clicks by people on each link, in the order of `Sums.codes`. Zeros at the end may be left out.
+    # The clicks by people on each link, in the order of `Sums.codes`. Links that were added later are left out.
     by_link: tuple[int, ...] = ()
 
 

@@ -171,7 +171,7 @@ class SqlLinkLists:
             return replace(last, filter=replace(conditions, parts=last.filter.parts))
         rows = await self._read(conditions.sample_statement(SAMPLE_SIZE))
         sample = self._last_sample = FilterSample.from_rows(conditions, rows)
-        await asyncio.sleep(0)  # the next statement takes as long to build, and redirects should not wait for both
+        await asyncio.sleep(0)  # let redirects run before the next statement is built
         return sample
 
     def _conditions(self, selection: LinkFilter) -> FilterConditions:

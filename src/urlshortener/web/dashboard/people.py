@@ -71,14 +71,17 @@ class PeoplePages:
 
     async def _change_role(self, principal: Principal, person_id: UUID, role: Role, *, is_confirmed: bool) -> Response:
         person = await self._find(principal, person_id)
-        loses_page = person is not None and person.email == principal.name and role is not Role.ADMIN
-        if loses_page and not is_confirmed:
-            question, consequence = Message("Change your own role?"), Message("Only admins can open the page “People”.")
+        gives_up_admin = person is not None and person.email == principal.name and role is not Role.ADMIN
+        if gives_up_admin and not is_confirmed:
+            question, consequence = (
+                Message("Change your own role?"),
+                Message("You will no longer be able to manage people or keys."),
+            )
             return await ask_to_confirm(
                 PEOPLE, {"change": person_id, "role": role}, question, consequence, Message("Save")
             )
         await self._people.change_role(principal, person_id, role)
-        return redirect(HOME if loses_page else f"{PEOPLE}?saved={person_id}")
+        return redirect(HOME if gives_up_admin else f"{PEOPLE}?saved={person_id}")
 
     async def _find(self, principal: Principal, person_id: UUID) -> Person | None:
         return next((person for person in await self._people.list(principal) if person.id == person_id), None)

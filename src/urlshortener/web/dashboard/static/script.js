@@ -293,19 +293,20 @@ document.addEventListener("input", (event) => {
 
 // ---- list of links
 
-// After a search or another order, the links that are still listed stay selected, and the typed tag stays too.
+// Keep the selection and the typed tag when the list is searched or sorted.
 let selectedCodes = [];
 let typedTag = "";
 
 document.addEventListener("htmx:beforeSwap", ({ target }) => {
   if (target.id !== "links") return;
   selectedCodes = [...target.querySelectorAll(".links :checked")].map((box) => box.value);
-  typedTag = document.getElementById("tag")?.value ?? "";
+  typedTag = document.getElementById("tag")?.value ?? typedTag;
 });
 
 document.addEventListener("htmx:afterSwap", ({ target }) => {
   if (target.id !== "links") return;
   for (const box of target.querySelectorAll(".links [type=checkbox]")) box.checked = selectedCodes.includes(box.value);
+  for (const box of target.querySelectorAll("[data-select-all]")) box.checked = !target.querySelector(".links [type=checkbox]:not(:checked)");
   for (const field of target.querySelectorAll("#tag")) field.value = typedTag;
 });
 
