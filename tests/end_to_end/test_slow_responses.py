@@ -2,6 +2,7 @@
 
 import re
 import time
+from uuid import uuid4
 
 from playwright.sync_api import Browser, Page, Route, expect
 
@@ -150,3 +151,97 @@ def test_the_browser_asks_before_a_pending_form_is_cancelled(chromium: Browser, 
             page.get_by_role("link", name="Links", exact=True).click()
         release(page, held)
         expect(page.get_by_label("New link")).to_contain_text("example.com/pending")
+
+
+def test_a_tag_can_be_typed_while_the_list_is_sorted(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        held, field = hold_next(page, "sort=changed"), page.get_by_label("Tag", exact=True)
+        page.get_by_label("Order").select_option("changed")
+        page.get_by_label(f"Select {code}").check()
+        field.fill("fri")
+        release(page, held)
+        expect(page).to_have_url(re.compile("sort=changed"))
+        page.keyboard.type("day")
+        expect(field).to_have_value("friday")
+        expect(page.get_by_label(f"Select {code}")).to_be_checked()
+
+
+def test_keys_are_not_shortcuts_right_after_their_field_has_disappeared(chromium: Browser, system: System) -> None:
+    code, other = create_link(system), create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.evaluate("Object.defineProperty(Event.prototype, 'timeStamp', {get: () => window.now ?? 0})")
+        held = hold_next(page, "?q=")
+        page.get_by_label("Search").fill(code)
+        page.get_by_label(f"Select {other}").check()
+        page.get_by_label("Tag", exact=True).press("b")
+        release(page, held)
+        expect(page.get_by_label("Tag", exact=True)).to_be_hidden()
+        page.keyboard.press("a")
+        expect(page.get_by_label(f"Select {code}")).not_to_be_checked()
+        page.evaluate("window.now = 1000")
+        page.keyboard.press("a")
+        expect(page.get_by_label(f"Select {code}")).to_be_checked()
+
+
+def test_links_that_are_selected_during_a_change_stay_selected(chromium: Browser, system: System) -> None:
+    first, second = create_link(system), create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        held = hold_next(page, "/ui/change")
+        page.get_by_label(f"Select {first}").check()
+        page.get_by_label("Tag", exact=True).fill("spring")
+        page.get_by_role("button", name="Add tag").click()
+        page.get_by_label(f"Select {second}").check()
+        page.get_by_label(f"Select {first}").uncheck()
+        release(page, held)
+        expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
+        expect(page.get_by_label(f"Select {first}")).not_to_be_checked()
+        expect(page.get_by_label(f"Select {second}")).to_be_checked()
+
+
+def test_a_change_does_not_discard_a_pending_search(chromium: Browser, system: System) -> None:
+    code, other = create_link(system), create_link(system)
+    with new_page(chromium, has_errors=True) as page:
+        sign_in(page, system)
+        hold_next(page, f"?q={code}")
+        page.get_by_label(f"Select {code}").check()
+        with page.expect_request(re.compile(r"\?q=")):
+            page.get_by_label("Search").fill(code)
+        page.get_by_role("button", name="Disable").click()
+        expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
+        expect(page.get_by_role("link", name=other, exact=True)).to_have_count(0)
+        expect(page.get_by_label("Search")).to_have_value(code)
+
+
+def test_a_correction_is_saved_even_if_the_first_version_is_still_being_sent(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        held = save_title_slowly(page, system)
+        page.get_by_label("Title").fill("Corrected title")
+        page.keyboard.press("Enter")
+        release(page, held)
+        expect(page.get_by_role("heading", level=1)).to_have_text("Corrected title")
+
+
+def test_neither_a_new_key_nor_the_next_name_is_lost(chromium: Browser, system: System) -> None:
+    old, new = f"Old {uuid4()}", f"New {uuid4()}"
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/keys")
+        field = page.get_by_label("Who uses the key?")
+        field.fill(old)
+        field.press("Enter")
+        revoke = page.get_by_role("button", name=f"Revoke {old}")
+        expect(revoke).to_be_visible()
+        held = hold_next(page, "/ui/keys")
+        field.fill(new)
+        field.press("Enter")
+        revoke.click()
+        expect(page.get_by_text("Your previous change is still being sent.")).to_be_visible()
+        field.fill("Next")
+        release(page, held)
+        expect(page.get_by_role("button", name=f"Revoke {new}")).to_be_visible()
+        expect(page.get_by_role("region", name="New key")).to_be_visible()
+        expect(field).to_have_value("Next")

@@ -58,7 +58,7 @@ class KeyPages:
             consequence = Message("Programs that use this key will stop working.")
             return await ask_to_confirm(KEYS, {"revoke": key_id}, question, consequence, Message("Revoke"))
         await self._keys.revoke(principal, key_id)
-        return redirect(KEYS)
+        return redirect(f"{KEYS}?revoked=1")
 
     async def _page(
         self,
@@ -75,6 +75,7 @@ class KeyPages:
             form={"name": "", "end": "", "role": Role.EDITOR, **form},
             errors=error_messages(error, ("name", "role", "end")),
             secret=secret,
+            is_revoked="revoked" in request.query_params,
             keys=await self._keys.list(principal),
             roles=_ROLES,
             origin=self._public_url.of(request.scope),

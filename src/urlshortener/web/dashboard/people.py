@@ -34,7 +34,8 @@ class PeoplePages:
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show all people, and a form to invite one."""
-        return await self._page(principal, {}, saved=request.query_params.get("saved", ""))
+        query = request.query_params
+        return await self._page(principal, {}, saved=query.get("saved", ""), is_removed="removed" in query)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Invite or remove a person, or change their role."""
@@ -67,7 +68,7 @@ class PeoplePages:
             consequence = Message("This person will lose access.")
             return await ask_to_confirm(PEOPLE, {"remove": person_id}, question, consequence, Message("Remove"))
         await self._people.remove(principal, person_id)
-        return redirect(PEOPLE)
+        return redirect(f"{PEOPLE}?removed=1")
 
     async def _change_role(self, principal: Principal, person_id: UUID, role: Role, *, is_confirmed: bool) -> Response:
         person = await self._find(principal, person_id)
@@ -95,6 +96,7 @@ class PeoplePages:
         *,
         error: InvalidRequest | None = None,
         saved: str = "",  # the id of a person whose role has been changed
+        is_removed: bool = False,
     ) -> Response:
         return await render(
             "people.html",
@@ -103,6 +105,7 @@ class PeoplePages:
             link=link,
             invited=invited,
             saved=saved,
+            is_removed=is_removed,
             people=await self._people.list(principal),
             roles=_ROLES,
         )

@@ -47,8 +47,13 @@ document.addEventListener("click", (event) => {
   if (event.target.closest("[data-select-page]")) selectPage(true);
 });
 
+function fill(field, state) {
+  Object.assign(field, state);
+  field.dispatchEvent(new Event("input", { bubbles: true }));
+}
+
 function selectPage(isSelected) {
-  for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) box.checked = isSelected;
+  for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) fill(box, { checked: isSelected });
 }
 
 // "All on this page" and "All links that match" check every link on the page. Unchecking a link unchecks both.
@@ -87,6 +92,13 @@ document.addEventListener("htmx:afterSwap", ({ detail: page }) => {
   for (const { boosted, sentAt, xhr } of pendingRequests) if (!boosted || sentAt < page.sentAt) xhr.abort();
 });
 
+// Send one form at a time. Otherwise, a response could be replaced before it is read, such as the one with a new key.
+document.addEventListener("htmx:beforeRequest", (event) => {
+  if (event.detail.requestConfig.verb === "get" || !isSendingForm()) return;
+  event.preventDefault();
+  complain(texts().busy);
+});
+
 // ---- unsaved input
 
 // The form for a link contains each saved value in a hidden field, see link_form.py. The form for a new link has none.
@@ -121,42 +133,65 @@ addEventListener("popstate", (event) => {
   history.pushState(event.state, "", shownUrl);
 });
 
-// Keep the input if htmx loads the same page again, for example with another period. Ask before it loads another page.
+// ---- keeping input when htmx replaces a page or the list
+
 const KEPT_FORM = ":is(.settings, .shorten)";
-const typedWhileWaiting = new Set();
+const KEPT_IN_LIST = ".links :checked, #selected input[id]";
+const changedWhileWaiting = new Set();
 let keptFields = [];
-let fieldInUse; // the kept field in which the reader is typing
+let fieldInUse; // the kept field that has the focus
+let hasPressedEnter = false; // while a form was being sent; the browser ignores this, because the button is disabled
 
 document.addEventListener("htmx:beforeSend", ({ detail }) => {
-  if (detail.boosted) typedWhileWaiting.clear();
+  if (!detail.boosted) return;
+  changedWhileWaiting.clear();
+  hasPressedEnter = false;
 });
 
 document.addEventListener("input", ({ target }) => {
-  if (target.matches(`${KEPT_FORM} *, #search, #tag`)) typedWhileWaiting.add(target);
+  if (target.matches(`:is(${KEPT_FORM}, .fields, .links) *, #search, ${KEPT_IN_LIST}`)) changedWhileWaiting.add(target);
+  hasPressedEnter = false;
 });
 
+document.addEventListener("keydown", ({ isComposing, key, target }) => {
+  if (key === "Enter" && !isComposing && target.matches(`${KEPT_FORM} input`)) hasPressedEnter = isSendingForm();
+});
+
+// Keep the input if the same page is loaded again, for example with another period. Ask before another page is loaded.
 document.addEventListener("htmx:beforeSwap", (event) => {
   const { boosted, requestConfig, shouldSwap, xhr } = event.detail;
-  if (!boosted || !shouldSwap) return;
+  if (!shouldSwap || !(boosted || event.target.id === "links")) return;
   const isSamePage = new URL(xhr.responseURL).pathname === location.pathname;
-  if (requestConfig.elt.matches(KEPT_FORM)) keptFields = [...typedWhileWaiting];
-  else if (isSamePage && !isUnfinished()) keptFields = [...editedFields(KEPT_FORM), ...typedWhileWaiting];
-  else if (requestConfig.verb === "get" && hasUnsavedInput() && !confirmLeaving()) event.preventDefault();
+  const isGet = requestConfig.verb === "get";
+  const search = isGet ? [] : document.querySelectorAll("#search"); // its results may not have arrived yet
+  if (!boosted) keptFields = [...document.querySelectorAll(KEPT_IN_LIST)];
+  else if (requestConfig.elt.matches(KEPT_FORM)) keptFields = [...changedWhileWaiting];
+  else if (isSamePage && !isUnfinished()) keptFields = [...editedFields(KEPT_FORM), ...search, ...changedWhileWaiting];
+  else if (isGet && hasUnsavedInput() && !confirmLeaving()) event.preventDefault();
   fieldInUse = keptFields.find((field) => field === document.activeElement);
 });
 
+function replacementOf({ id, name, value }) {
+  return document.getElementById(id) ?? document.querySelector(
+    name === "code" ? `.links [value="${CSS.escape(value)}"]` : `${KEPT_FORM} [name="${name}"]`);
+}
+
 document.addEventListener("htmx:afterSettle", () => {
+  if (!keptFields.length) return;
+  const mustSubmit = hasPressedEnter;
   for (const old of keptFields.splice(0)) {
-    const { id, name, value, checked, selectionStart, selectionEnd } = old;
-    const field = document.querySelector(id ? `#${id}` : `${KEPT_FORM} [name=${name}]`);
+    const field = replacementOf(old);
     if (!field) continue;
-    Object.assign(field, { value, checked });
-    field.closest("details")?.setAttribute("open", "");
-    field.dispatchEvent(new Event("input", { bubbles: true }));
-    if (old !== fieldInUse) continue;
-    field.focus();
-    if (selectionStart !== null) field.setSelectionRange(selectionStart, selectionEnd);
+    if (old.value) field.closest("details")?.setAttribute("open", "");
+    fill(field, { value: old.value, checked: old.checked });
   }
+  for (const box of document.querySelectorAll("[data-select-all]")) box.checked = !document.querySelector(".links [type=checkbox]:not(:checked)");
+  const field = fieldInUse && replacementOf(fieldInUse);
+  if (!field) return;
+  field.closest("details")?.setAttribute("open", "");
+  field.focus();
+  if (Number.isInteger(fieldInUse.selectionStart)) field.setSelectionRange(fieldInUse.selectionStart, fieldInUse.selectionEnd);
+  if (mustSubmit) field.form.requestSubmit();
 });
 
 // ---- forms
@@ -293,23 +328,6 @@ document.addEventListener("input", (event) => {
 
 // ---- list of links
 
-// Keep the selection and the typed tag when the list is searched or sorted.
-let selectedCodes = [];
-let typedTag = "";
-
-document.addEventListener("htmx:beforeSwap", ({ target }) => {
-  if (target.id !== "links") return;
-  selectedCodes = [...target.querySelectorAll(".links :checked")].map((box) => box.value);
-  typedTag = document.getElementById("tag")?.value ?? typedTag;
-});
-
-document.addEventListener("htmx:afterSwap", ({ target }) => {
-  if (target.id !== "links") return;
-  for (const box of target.querySelectorAll(".links [type=checkbox]")) box.checked = selectedCodes.includes(box.value);
-  for (const box of target.querySelectorAll("[data-select-all]")) box.checked = !target.querySelector(".links [type=checkbox]:not(:checked)");
-  for (const field of target.querySelectorAll("#tag")) field.value = typedTag;
-});
-
 // Downloads are not swapped into the page.
 document.addEventListener("submit", (event) => {
   if ("download" in (event.submitter?.dataset ?? {})) event.stopImmediatePropagation();
@@ -335,6 +353,7 @@ document.addEventListener("input", (event) => {
 
 // A control names its key in `aria-keyshortcuts`. In the list, the keys of a link work while the link has the focus.
 const KEY_NAMES = { Backspace: "Delete" }; // some keyboards have only one of them
+const TEXT_FIELD = "input:not([type=checkbox]), select, textarea";
 const usesShortcuts = () => localStorage.getItem("shortcuts") !== "off";
 
 function showShortcuts() {
@@ -371,17 +390,33 @@ function openShortcuts() {
   return Boolean(list);
 }
 
+// A response may remove a field while somebody types in it. The rest of their text must not be taken for shortcuts.
+const TYPING_PAUSE_MS = 1000;
+let typedAt = -Infinity;
+
+document.addEventListener("pointerdown", () => { typedAt = -Infinity; });
+
+function continuesTyping({ key, target, timeStamp }) {
+  const isInField = target.matches(TEXT_FIELD);
+  const isTyping = isInField || timeStamp - typedAt < TYPING_PAUSE_MS;
+  typedAt = isTyping && !["Escape", "Tab", "Enter"].includes(key) ? timeStamp : -Infinity;
+  return isTyping && !isInField;
+}
+
 document.addEventListener("keydown", (event) => {
+  if (continuesTyping(event)) return;
   if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk".includes(event.key)) return;
   if (!usesShortcuts() || event.target.closest("dialog")) return;
-  if (event.target.matches("input:not([type=checkbox]), select, textarea")) {
+  if (event.target.matches(TEXT_FIELD)) {
     if (event.key === "Escape" && document.getElementById("shortcuts")) event.target.blur();
     // The URL field has the focus when the list appears. While it is empty, / and ? are shortcuts: no URL begins with them.
     if (!event.target.matches(".shorten #url:placeholder-shown") || !"/?".includes(event.key)) return;
   }
   const actions = { "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1) };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
-  if (isDone) event.preventDefault(); // do not type the key into the field that now has the focus
+  if (!isDone) return;
+  event.preventDefault(); // do not type the key into the field that now has the focus
+  typedAt = -Infinity;
 });
 
 document.addEventListener("click", (event) => {
