@@ -225,7 +225,7 @@ def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: 
 
 
 def test_the_live_page_can_be_paused(chromium: Browser, system: System) -> None:
-    is_sent = "page => htmx.trigger(page, 'htmx:beforeRequest')"
+    is_sent = "page => htmx.trigger(page, 'htmx:beforeRequest', {target: page})"
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/live")

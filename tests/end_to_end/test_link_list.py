@@ -48,17 +48,18 @@ def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
         expect(page.locator("#announcement")).to_have_text("1 link")
 
 
-def test_the_selection_and_its_tag_are_kept_when_the_order_changes(chromium: Browser, system: System) -> None:
+def test_a_search_clears_the_selection_and_survives_escape(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 2)
         code = rows.nth(1).get_by_role("link").first.inner_text()
         page.get_by_label(f"Select {code}").check()
-        page.get_by_label("Tag", exact=True).fill("autumn")
-        page.get_by_label("Order").select_option("changed")
-        expect(page).to_have_url(f"{pages_of(system)}/ui?sort=changed")
-        page.get_by_role("button", name="Add tag").click()
-        expect(rows.filter(has_text="autumn")).to_have_count(1)
-        expect(rows.filter(has_text="autumn")).to_contain_text(code)
+        page.get_by_label("Search").fill(code)
+        expect(rows).to_have_count(1)
+        expect(page.get_by_label(f"Select {code}")).not_to_be_checked()
+        for key in ("Escape", "j", "x", "d"):
+            page.keyboard.press(key)
+        expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
+        expect(page.get_by_label("Search")).to_have_value(code)
 
 
 def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: System) -> None:

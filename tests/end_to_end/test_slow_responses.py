@@ -10,6 +10,8 @@ from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
 from tests.end_to_end.test_dashboard import new_page, pages_of, sign_in
 
+IGNORED = "Your last action was ignored"
+
 
 def hold_next(page: Page, url_part: str) -> list[Route]:
     """Hold back the next request whose URL contains this text. It is added to the returned list."""
@@ -216,13 +218,46 @@ def test_a_change_does_not_discard_a_pending_search(chromium: Browser, system: S
         expect(page.get_by_label("Search")).to_have_value(code)
 
 
-def test_a_correction_is_saved_even_if_the_first_version_is_still_being_sent(chromium: Browser, system: System) -> None:
+def test_the_page_says_that_enter_was_ignored_while_saving(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         held = save_title_slowly(page, system)
         page.get_by_label("Title").fill("Corrected title")
         page.keyboard.press("Enter")
         release(page, held)
+        expect(page.get_by_role("heading", level=1)).to_have_text("Saved title")
+        expect(page.get_by_text(IGNORED)).to_be_visible()
+        page.keyboard.press("Enter")
         expect(page.get_by_role("heading", level=1)).to_have_text("Corrected title")
+        expect(page.get_by_text(IGNORED)).to_be_hidden()
+
+
+def test_a_second_change_is_not_queued(chromium: Browser, system: System) -> None:
+    first, second = create_link(system), create_link(system)
+    with new_page(chromium, has_errors=True) as page:
+        sign_in(page, system)
+        held = hold_next(page, "/ui/change")
+        page.get_by_label(f"Select {first}").check()
+        page.keyboard.press("Delete")
+        page.keyboard.press("Delete")
+        expect(page.get_by_text(IGNORED)).to_be_visible()
+        page.get_by_label(f"Select {second}").check()
+        held[0].fulfill(status=502)
+        expect(page.get_by_text("The service does not answer.")).to_be_visible()
+        page.reload()
+        expect(page.get_by_label(f"Select {second}")).to_be_visible()
+
+
+def test_text_is_kept_if_another_period_is_chosen_while_saving(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        choosing = hold_next(page, "period=7d")
+        saving = save_title_slowly(page, system)
+        page.get_by_label("Note").fill("Typed later")
+        page.get_by_role("link", name="7 days").click()
+        release(page, saving)
+        expect(page.get_by_role("heading", level=1)).to_have_text("Saved title")
+        release(page, choosing)
+        expect(page).to_have_url(re.compile("period=7d"))
+        expect(page.get_by_label("Note")).to_have_value("Typed later")
 
 
 def test_neither_a_new_key_nor_the_next_name_is_lost(chromium: Browser, system: System) -> None:
@@ -239,7 +274,7 @@ def test_neither_a_new_key_nor_the_next_name_is_lost(chromium: Browser, system: 
         field.fill(new)
         field.press("Enter")
         revoke.click()
-        expect(page.get_by_text("Your previous change is still being sent.")).to_be_visible()
+        expect(page.get_by_text(IGNORED)).to_be_visible()
         field.fill("Next")
         release(page, held)
         expect(page.get_by_role("button", name=f"Revoke {new}")).to_be_visible()

@@ -47,13 +47,13 @@ document.addEventListener("click", (event) => {
   if (event.target.closest("[data-select-page]")) selectPage(true);
 });
 
-function fill(field, state) {
+function setAndNotify(field, state) {
   Object.assign(field, state);
   field.dispatchEvent(new Event("input", { bubbles: true }));
 }
 
 function selectPage(isSelected) {
-  for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) fill(box, { checked: isSelected });
+  for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) setAndNotify(box, { checked: isSelected });
 }
 
 // "All on this page" and "All links that match" check every link on the page. Unchecking a link unchecks both.
@@ -92,11 +92,17 @@ document.addEventListener("htmx:afterSwap", ({ detail: page }) => {
   for (const { boosted, sentAt, xhr } of pendingRequests) if (!boosted || sentAt < page.sentAt) xhr.abort();
 });
 
-// Send one form at a time. Otherwise, a response could be replaced before it is read, such as the one with a new key.
-document.addEventListener("htmx:beforeRequest", (event) => {
-  if (event.detail.requestConfig.verb === "get" || !isSendingForm()) return;
-  event.preventDefault();
-  complain(texts().busy);
+// Send one form at a time. A queued form could be sent with later input, or replace a response before it is read.
+document.addEventListener("htmx:confirm", (event) => {
+  if (event.detail.verb === "get") return;
+  complain(isSendingForm() ? texts().busy : "");
+  if (isSendingForm()) event.preventDefault();
+});
+
+// While the button of a form is disabled, the browser ignores Enter without any event for the form.
+document.addEventListener("keydown", ({ isComposing, key, target }) => {
+  const isSubmitting = key === "Enter" && !isComposing && target.matches("[method=post] input");
+  if (isSubmitting && isSendingForm() && changedWhileWaiting.size) complain(texts().busy);
 });
 
 // ---- unsaved input
@@ -136,39 +142,36 @@ addEventListener("popstate", (event) => {
 // ---- keeping input when htmx replaces a page or the list
 
 const KEPT_FORM = ":is(.settings, .shorten)";
-const KEPT_IN_LIST = ".links :checked, #selected input[id]";
+const KEPT_WHILE_WAITING = `:is(${KEPT_FORM}, .fields, #links) *, #search`; // `.fields` is also used for keys and people
 const changedWhileWaiting = new Set();
 let keptFields = [];
 let fieldInUse; // the kept field that has the focus
-let hasPressedEnter = false; // while a form was being sent; the browser ignores this, because the button is disabled
+let keptComplaint = "";
 
-document.addEventListener("htmx:beforeSend", ({ detail }) => {
-  if (!detail.boosted) return;
-  changedWhileWaiting.clear();
-  hasPressedEnter = false;
+const replacesFields = ({ boosted, target }) => boosted || target.id === "links";
+
+document.addEventListener("htmx:beforeRequest", ({ detail }) => {
+  if (replacesFields(detail) && !isSendingForm()) changedWhileWaiting.clear();
 });
 
 document.addEventListener("input", ({ target }) => {
-  if (target.matches(`:is(${KEPT_FORM}, .fields, .links) *, #search, ${KEPT_IN_LIST}`)) changedWhileWaiting.add(target);
-  hasPressedEnter = false;
+  if (target.matches(KEPT_WHILE_WAITING)) changedWhileWaiting.add(target);
 });
 
-document.addEventListener("keydown", ({ isComposing, key, target }) => {
-  if (key === "Enter" && !isComposing && target.matches(`${KEPT_FORM} input`)) hasPressedEnter = isSendingForm();
-});
-
-// Keep the input if the same page is loaded again, for example with another period. Ask before another page is loaded.
+// Keep what was changed while waiting. If the same page is loaded again, for example with another period, keep unsaved
+// settings too. Ask before another page is loaded. An earlier selection is not kept, because it may be out of sight.
 document.addEventListener("htmx:beforeSwap", (event) => {
   const { boosted, requestConfig, shouldSwap, xhr } = event.detail;
-  if (!shouldSwap || !(boosted || event.target.id === "links")) return;
+  if (!shouldSwap || !replacesFields(event.detail)) return;
   const isSamePage = new URL(xhr.responseURL).pathname === location.pathname;
   const isGet = requestConfig.verb === "get";
-  const search = isGet ? [] : document.querySelectorAll("#search"); // its results may not have arrived yet
-  if (!boosted) keptFields = [...document.querySelectorAll(KEPT_IN_LIST)];
+  const searchFields = isGet ? [] : document.querySelectorAll("#search:not(:placeholder-shown)"); // it may be pending
+  if (!boosted) keptFields = [...changedWhileWaiting].filter((field) => event.target.contains(field));
   else if (requestConfig.elt.matches(KEPT_FORM)) keptFields = [...changedWhileWaiting];
-  else if (isSamePage && !isUnfinished()) keptFields = [...editedFields(KEPT_FORM), ...search, ...changedWhileWaiting];
+  else if (isSamePage && !isUnfinished()) keptFields = [...editedFields(KEPT_FORM), ...searchFields, ...changedWhileWaiting];
   else if (isGet && hasUnsavedInput() && !confirmLeaving()) event.preventDefault();
   fieldInUse = keptFields.find((field) => field === document.activeElement);
+  keptComplaint = boosted && !isGet ? document.getElementById("complaint").textContent : ""; // about an ignored form
 });
 
 function replacementOf({ id, name, value }) {
@@ -176,22 +179,18 @@ function replacementOf({ id, name, value }) {
     name === "code" ? `.links [value="${CSS.escape(value)}"]` : `${KEPT_FORM} [name="${name}"]`);
 }
 
-document.addEventListener("htmx:afterSettle", () => {
-  if (!keptFields.length) return;
-  const mustSubmit = hasPressedEnter;
+document.addEventListener("htmx:afterSettle", ({ detail }) => {
+  if (!replacesFields(detail)) return;
+  if (keptComplaint) complain(keptComplaint);
   for (const old of keptFields.splice(0)) {
     const field = replacementOf(old);
-    if (!field) continue;
-    if (old.value) field.closest("details")?.setAttribute("open", "");
-    fill(field, { value: old.value, checked: old.checked });
+    field?.closest("details")?.setAttribute("open", "");
+    if (field) setAndNotify(field, { value: old.value, checked: old.checked });
   }
-  for (const box of document.querySelectorAll("[data-select-all]")) box.checked = !document.querySelector(".links [type=checkbox]:not(:checked)");
+  // The form for the selected links is visible only now, after they have been checked.
   const field = fieldInUse && replacementOf(fieldInUse);
-  if (!field) return;
-  field.closest("details")?.setAttribute("open", "");
-  field.focus();
-  if (Number.isInteger(fieldInUse.selectionStart)) field.setSelectionRange(fieldInUse.selectionStart, fieldInUse.selectionEnd);
-  if (mustSubmit) field.form.requestSubmit();
+  field?.focus();
+  if (Number.isInteger(fieldInUse?.selectionStart)) field?.setSelectionRange(fieldInUse.selectionStart, fieldInUse.selectionEnd);
 });
 
 // ---- forms
@@ -322,7 +321,7 @@ for (const name of ["pointermove", "pointerdown"]) {
 
 // Messages refer to the submitted text, so remove them when it is edited.
 document.addEventListener("input", (event) => {
-  complain("");
+  if (event.isTrusted) complain("");
   event.target.form?.querySelector(".saved")?.remove();
 });
 
@@ -396,19 +395,17 @@ let typedAt = -Infinity;
 
 document.addEventListener("pointerdown", () => { typedAt = -Infinity; });
 
-function continuesTyping({ key, target, timeStamp }) {
-  const isInField = target.matches(TEXT_FIELD);
-  const isTyping = isInField || timeStamp - typedAt < TYPING_PAUSE_MS;
-  typedAt = isTyping && !["Escape", "Tab", "Enter"].includes(key) ? timeStamp : -Infinity;
-  return isTyping && !isInField;
-}
-
 document.addEventListener("keydown", (event) => {
-  if (continuesTyping(event)) return;
+  const isTyping = event.target.matches(TEXT_FIELD) || event.timeStamp - typedAt < TYPING_PAUSE_MS;
+  typedAt = isTyping && !["Escape", "Tab", "Enter"].includes(event.key) ? event.timeStamp : -Infinity;
+  if (isTyping && !event.target.matches(TEXT_FIELD)) return;
   if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk".includes(event.key)) return;
   if (!usesShortcuts() || event.target.closest("dialog")) return;
   if (event.target.matches(TEXT_FIELD)) {
-    if (event.key === "Escape" && document.getElementById("shortcuts")) event.target.blur();
+    if (event.key === "Escape" && document.getElementById("shortcuts")) {
+      event.preventDefault(); // the browser would empty the search field, but the list would stay filtered
+      event.target.blur();
+    }
     // The URL field has the focus when the list appears. While it is empty, / and ? are shortcuts: no URL begins with them.
     if (!event.target.matches(".shorten #url:placeholder-shown") || !"/?".includes(event.key)) return;
   }
