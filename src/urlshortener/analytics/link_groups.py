@@ -98,11 +98,11 @@ class _Change:
         for code in self.removed:
             subtract_numbers(numbers, records.get(code, {}))
         for record in added:
-            add_numbers(numbers, record)
+            add_numbers(numbers, {key: number for key, number in record.items() if len(key) > 1})  # as in `merge`
         if total.detail is Detail.TOTALS:
             return _only_totals(numbers)
         kept = compress(chain(total.by_link, repeat(0)), self._is_kept)  # `by_link` may lack zeros at its end
-        return DaySum(_without_rare_values(numbers), total.detail, (*kept, *map(_clicks_by_people, added)))
+        return DaySum(numbers, total.detail, (*kept, *map(_clicks_by_people, added)))
 
 
 class LinkGroups:
@@ -326,11 +326,7 @@ async def _add_up(records: Sequence[DayRecord], detail: Detail) -> DaySum:
         if position % _RECORDS_PER_STEP == 0:
             await asyncio.sleep(0)  # so that other tasks can run in between
         add_numbers(total, record)
-    return DaySum(_without_rare_values(total), detail, tuple(map(_clicks_by_people, records)))
-
-
-def _without_rare_values(total: DayRecord) -> DayRecord:
-    return {**merge([total]), **only_quarter_hours(total)}
+    return DaySum({**merge([total]), **only_quarter_hours(total)}, detail, tuple(map(_clicks_by_people, records)))
 
 
 def _clicks_by_people(record: DayRecord) -> int:
