@@ -75,18 +75,19 @@ async def test_an_invitation_is_neither_a_session_nor_a_sign_in_link(people: Peo
     assert await people.accept(await sessions.create_sign_in_link(), PASSWORD) is None
 
 
-async def test_a_new_password_ends_the_sessions_and_other_invitations_of_the_person(
-    people: People, sessions: Sessions
-) -> None:
-    first, second = [await people.invite(ADMIN, "ana@example.org") for _ in range(2)]
-    session = await sessions.start(await people.accept(first, PASSWORD))
-    third, fourth = [await people.invite(ADMIN, "ana@example.org") for _ in range(2)]
+async def test_a_new_password_ends_the_sessions_of_the_person(people: People, sessions: Sessions) -> None:
+    session = await sessions.start(await people.accept(await people.invite(ADMIN, "ana@example.org"), PASSWORD))
+    invitation = await people.invite(ADMIN, "ana@example.org")
     admin = await sessions.start()
     assert await sessions.find(session) == ANA
-    assert await people.accept(third, PASSWORD)
+    assert await people.accept(invitation, PASSWORD)
     assert await sessions.find(session) is None
-    assert await people.find_invited(second) is await people.find_invited(fourth) is None
     assert await sessions.find(admin) == ADMIN
+
+
+async def test_a_new_invitation_replaces_the_earlier_one_of_the_person(people: People) -> None:
+    tokens = [await people.invite(ADMIN, f"{name}@example.org") for name in ("ana", "ben", "ana")]
+    assert [await people.find_invited(token) for token in tokens] == [None, "ben@example.org", "ana@example.org"]
 
 
 async def test_a_second_invitation_can_replace_the_role(people: People) -> None:

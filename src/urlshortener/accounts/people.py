@@ -22,6 +22,7 @@ MIN_PASSWORD_LENGTH = 10
 
 _EMAIL = re.compile(r"[^\s@\x00-\x1f]{1,64}@[^\s@\x00-\x1f]{1,189}")
 _IS_MEMBER = and_(memberships.c.person_id == people.c.id, memberships.c.space == FIRST_SPACE)
+_IS_UNUSED = sessions.c.started_at.is_(None)  # true for an invitation, false for a session
 _MEMBERS = people.join(memberships, _IS_MEMBER)
 
 
@@ -51,7 +52,7 @@ class People:
         """Return the token of an invitation, with which a person can set a password once within INVITATION_LIFETIME.
 
         New people get `role`, or become editors. Known people keep their role, unless `replace_role` is true and a role
-        is given. Raises Forbidden or InvalidBody.
+        is given. Their earlier invitations stop working. Raises Forbidden or InvalidBody.
         """
         _require_admin(principal)
         email = normalise_email(email)
@@ -73,6 +74,7 @@ class People:
             id_ = (await connection.execute(select(people.c.id).where(people.c.email == email))).scalar_one()
             member = {"space": FIRST_SPACE, "person_id": id_, "role": (role or Role.EDITOR).value}
             await connection.execute(add_role, self._database.parameters([member]))
+            await connection.execute(delete(sessions).where(sessions.c.person_id == id_, _IS_UNUSED))
             await connection.execute(insert(sessions).values(**invitation, person_id=id_))
 
         await self._database.write(work)
@@ -88,7 +90,7 @@ class People:
         return await self._database.read(read)
 
     async def accept(self, token: str, password: str) -> UUID | None:
-        """Accept an invitation: set the person's password, and end their sessions and other invitations.
+        """Accept an invitation: set the person's password, and end their sessions.
 
         Return the id of the person, or None if the invitation was used before or has expired. Raises InvalidBody if
         the password is too short.
@@ -183,11 +185,7 @@ class People:
         await self._database.write(work)
 
     def _is_invitation(self, token: str) -> tuple[ColumnElement[bool], ...]:
-        return (
-            sessions.c.digest == digest_of(token),
-            sessions.c.started_at.is_(None),
-            sessions.c.expires_at > self._now(),
-        )
+        return sessions.c.digest == digest_of(token), _IS_UNUSED, sessions.c.expires_at > self._now()
 
     async def _read(self, *conditions: ColumnElement[bool]) -> Sequence[Person]:
         return await self._database.read(lambda connection: _read_members(connection, *conditions))
