@@ -213,14 +213,16 @@ async def test_if_many_links_gain_the_tag_only_the_days_of_their_clicks_are_read
     assert await zoo.view() == {TODAY - 2: 2}
 
 
+@pytest.mark.parametrize("is_still_stored", [True, False])
 async def test_the_job_restores_values_that_a_removed_link_had_displaced(
-    zoo: Zoo, monkeypatch: pytest.MonkeyPatch
+    zoo: Zoo, monkeypatch: pytest.MonkeyPatch, is_still_stored: bool
 ) -> None:
     await zoo.follow("cat", days_ago=1)
     await zoo.follow("dog", "dog", days_ago=1, source="spam.example")
     monkeypatch.setattr(day_record, "MAX_VALUES", 1)
     await zoo.store()
-    await zoo.set_tags("fox", "pets")
+    if is_still_stored:
+        await zoo.set_tags("fox", "pets")
     await zoo.set_tags("dog")
     assert (await zoo.records())[TODAY - 1]["0other"] == 1
     await zoo.store()

@@ -55,7 +55,7 @@ class TagIndex(Protocol):
         ...
 
     async def is_any_purged(self, codes: Collection[str]) -> bool:
-        """Return whether one of these links has been purged. Its records may then have been deleted."""
+        """Return whether one of these links has been purged. The records of a purged link may be gone."""
         ...
 
     async def find_most_clicked(self, tag: str, limit: int) -> Sequence[str]:
@@ -82,7 +82,7 @@ class _Entry:
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)  # so that requests at the same time read a day only once
 
 
-class _Change:
+class _LinkChanges:
     """The links that have gained or lost a tag."""
 
     def __init__(self, before: Sequence[str], after: frozenset[str]) -> None:
@@ -98,7 +98,8 @@ class _Change:
         for code in self.removed:
             subtract_numbers(numbers, records.get(code, {}))
         for record in added:
-            add_numbers(numbers, {key: number for key, number in record.items() if len(key) > 1})  # as in `merge`
+            # Keys of one character count distinct values, so they cannot be added.
+            add_numbers(numbers, {key: number for key, number in record.items() if len(key) > 1})
         if total.detail is Detail.TOTALS:
             return _only_totals(numbers)
         kept = compress(chain(total.by_link, repeat(0)), self._is_kept)  # `by_link` may lack zeros at its end
@@ -158,6 +159,7 @@ class LinkGroups:
         counts = await self._index.count_by_tag(_MAX_STORED_TAGS)
         tags = [tag for tag, links in counts.items() if links >= _MIN_LINKS_TO_STORE]
         await self._stored.keep_only(tags)
+        self._entries.clear()  # `store` would not correct the adjusted sums of other tags
         return tags
 
     async def store(self, tag: str, first_day: int, today: int) -> None:
@@ -211,9 +213,9 @@ class LinkGroups:
         codes = await self._index.find_codes(tag, MAX_LINKS + 1)
         if len(codes) <= MAX_LINKS:
             return LinkGroup(tag, frozenset(codes))
-        if not kept or MAX_LINKS - len(kept) > _MAX_ADJUSTED_LINKS:
-            kept = frozenset(await self._index.find_most_clicked(tag, MAX_LINKS))
-        return LinkGroup(tag, kept, is_capped=True)
+        if kept and MAX_LINKS - len(kept) <= _MAX_ADJUSTED_LINKS:
+            return LinkGroup(tag, kept, is_capped=True)
+        return LinkGroup(tag, frozenset(await self._index.find_most_clicked(tag, MAX_LINKS)), is_capped=True)
 
     async def _forget_changed_days(self, sums: Sums, today: int) -> None:
         """Forget the sums of the days on which the clicks on all links have changed since the last check."""
@@ -225,14 +227,14 @@ class LinkGroups:
         sums.all_clicks = now
 
     async def _adjust(self, sums: Sums, group: LinkGroup, today: int) -> None:
-        """If a large tag has gained or lost only a few links, add or subtract their records.
+        """If a tag has gained or lost only a few of its links, add or subtract their records.
 
-        Totals stay exact. Breakdowns do not, if a sum or a record lacks some values. So the result is never stored.
+        Totals stay exact. Breakdowns can be wrong if rare values were counted as OTHER, so the result is never stored.
         """
         changed = sorted(group.codes.symmetric_difference(sums.codes))
         if not sums.by_day or len(sums.codes) < _MIN_LINKS_TO_STORE or not 0 < len(changed) <= _MAX_ADJUSTED_LINKS:
             return
-        change, days = _Change(sums.codes, group.codes), range(min(sums.by_day), max(sums.by_day) + 1)
+        change, days = _LinkChanges(sums.codes, group.codes), range(min(sums.by_day), max(sums.by_day) + 1)
         records = await self._read(changed, days, today, with_quarter_hours=True)
         # Check after reading that no record has been deleted or changed since it was added up.
         if change.removed and await self._index.is_any_purged(change.removed):
