@@ -20,13 +20,17 @@ def hold_next(page: Page, url_part: str) -> list[Route]:
     return held
 
 
-def release(page: Page, held: list[Route]) -> None:
-    """Wait for the request that is held back, and send it."""
+def wait_for(page: Page, held: list[Route]) -> Route:
+    """Return the request that is held back, as soon as there is one."""
     end = time.monotonic() + 10
     while not held:
         assert time.monotonic() < end
         page.wait_for_timeout(10)
-    held[0].continue_()
+    return held[0]
+
+
+def release(page: Page, held: list[Route]) -> None:
+    wait_for(page, held).continue_()
 
 
 def save_title_slowly(page: Page, system: System) -> list[Route]:
@@ -241,7 +245,7 @@ def test_a_second_change_is_not_queued(chromium: Browser, system: System) -> Non
         page.keyboard.press("Delete")
         expect(page.get_by_text(IGNORED)).to_be_visible()
         page.get_by_label(f"Select {second}").check()
-        held[0].fulfill(status=502)
+        wait_for(page, held).fulfill(status=502)
         expect(page.get_by_text("The service does not answer.")).to_be_visible()
         page.reload()
         expect(page.get_by_label(f"Select {second}")).to_be_visible()
@@ -280,3 +284,80 @@ def test_neither_a_new_key_nor_the_next_name_is_lost(chromium: Browser, system: 
         expect(page.get_by_role("button", name=f"Revoke {new}")).to_be_visible()
         expect(page.get_by_role("region", name="New key")).to_be_visible()
         expect(field).to_have_value("Next")
+
+
+def test_a_filter_waits_for_a_change_and_then_clears_the_selection(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        held, urls = hold_next(page, "/ui/change"), []
+        page.on("request", lambda request: urls.append(request.url))
+        page.get_by_label(f"Select {code}").check()
+        page.get_by_role("button", name="Disable").click()
+        page.get_by_label("State").select_option("disabled")
+        release(page, held)
+        expect(page).to_have_url(re.compile("state=disabled"))
+        expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
+        expect(page.get_by_label("State")).to_have_value("disabled")
+        expect(page.get_by_label(f"Select {code}")).not_to_be_checked()
+        assert [url for url in urls if "state=disabled" in url] == urls[-1:]
+
+
+def test_a_change_cancels_a_search_which_is_repeated_even_if_the_change_fails(
+    chromium: Browser, system: System
+) -> None:
+    code = create_link(system)
+    with new_page(chromium, has_errors=True) as page:
+        sign_in(page, system)
+        changing, sorting = hold_next(page, "/ui/change"), hold_next(page, "sort=changed")
+        page.get_by_label(f"Select {code}").check()
+        page.get_by_label("Order").select_option("changed")
+        wait_for(page, sorting)
+        with page.expect_event("requestfailed"):
+            page.get_by_role("button", name="Disable").click()
+        wait_for(page, changing).fulfill(status=502)
+        expect(page).to_have_url(re.compile("sort=changed"))
+        expect(page.get_by_text("The service does not answer.")).to_be_visible()
+
+
+def test_a_finished_search_is_not_repeated_after_a_change(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_label("Search").fill(f"{code} ")  # the service removes the space
+        expect(page).to_have_url(re.compile(code))
+        page.get_by_label(f"Select {code}").check()
+        page.get_by_label("Tag", exact=True).fill("spring")
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
+        expect(page.get_by_label("Search")).to_have_value(code)
+        expect(page.get_by_label(f"Select {code}")).to_be_checked()
+
+
+def test_typing_does_not_press_the_undo_button(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.evaluate("Object.defineProperty(Event.prototype, 'timeStamp', {get: () => 0})")
+        held = hold_next(page, "/ui/change")
+        page.get_by_label(f"Select {code}").check()
+        page.keyboard.press("Delete")
+        page.get_by_label("Tag", exact=True).press("s")
+        release(page, held)
+        undo = page.get_by_role("button", name="Undo")
+        expect(undo).to_be_focused()
+        undo.evaluate("button => button.addEventListener('click', () => { window.isPressed = true; })")
+        page.keyboard.type("ummer sale\n")
+        assert not page.evaluate("window.isPressed")
+
+
+def test_a_double_click_is_one_action(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        held = hold_next(page, "/ui/change")
+        page.get_by_label(f"Select {code}").check()
+        page.get_by_role("button", name="Disable").dblclick()
+        release(page, held)
+        expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
+        expect(page.get_by_text(IGNORED)).to_be_hidden()

@@ -71,6 +71,8 @@ async def test_a_new_password_does_not_bring_back_a_removed_person(browser: http
 async def test_an_admin_who_gives_up_the_role_returns_to_the_list(visitor: httpx.AsyncClient, people: People) -> None:
     await sign_in(visitor, people, Role.ADMIN)
     [person] = await people.list(ADMIN)
+    removal = await visitor.post("/ui/people", data={"remove": str(person.id)})
+    assert "You will lose your own access." in text_of(removal)
     change = {"change": str(person.id), "role": "viewer"}
     assert "Change your own role?" in text_of(await visitor.post("/ui/people", data=change))
     changed = await visitor.post("/ui/people", data={**change, "confirmed": "yes"})

@@ -65,7 +65,10 @@ class PeoplePages:
         person = await self._find(principal, person_id)
         if person and not is_confirmed:
             question = Message("Remove %(name)s?", name=person.email)
-            consequence = Message("This person will lose access.")
+            is_me = person.email == principal.name
+            consequence = (
+                Message("You will lose your own access.") if is_me else Message("This person will lose access.")
+            )
             return await ask_to_confirm(PEOPLE, {"remove": person_id}, question, consequence, Message("Remove"))
         await self._people.remove(principal, person_id)
         return redirect(f"{PEOPLE}?removed=1")

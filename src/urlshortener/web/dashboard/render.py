@@ -118,11 +118,11 @@ async def render(template: str, *, status: int = 200, **values: Any) -> Response
 
 
 async def ask_to_confirm(
-    path: str, fields: Mapping[str, object], question: str, consequence: str, action: str
+    path: str, fields: Mapping[str, object], question: str, consequence: str, button_label: str
 ) -> Response:
-    """Render a question. The button with the label `action` sends the fields and the field `confirmed` to `path`."""
+    """Render a question. Its button sends the fields and the field `confirmed` to `path`."""
     return await render(
-        "confirm.html", path=path, fields=fields, question=question, consequence=consequence, action=action
+        "confirm.html", path=path, fields=fields, question=question, consequence=consequence, button_label=button_label
     )
 
 

@@ -47,13 +47,13 @@ document.addEventListener("click", (event) => {
   if (event.target.closest("[data-select-page]")) selectPage(true);
 });
 
-function setAndNotify(field, state) {
+function setAndFireInput(field, state) {
   Object.assign(field, state);
   field.dispatchEvent(new Event("input", { bubbles: true }));
 }
 
 function selectPage(isSelected) {
-  for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) setAndNotify(box, { checked: isSelected });
+  for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) setAndFireInput(box, { checked: isSelected });
 }
 
 // "All on this page" and "All links that match" check every link on the page. Unchecking a link unchecks both.
@@ -92,17 +92,39 @@ document.addEventListener("htmx:afterSwap", ({ detail: page }) => {
   for (const { boosted, sentAt, xhr } of pendingRequests) if (!boosted || sentAt < page.sentAt) xhr.abort();
 });
 
-// Send one form at a time. A queued form could be sent with later input, or replace a response before it is read.
+// Send one form at a time. A queued form could include later input, and its response could replace an unread page.
 document.addEventListener("htmx:confirm", (event) => {
   if (event.detail.verb === "get") return;
   complain(isSendingForm() ? texts().busy : "");
   if (isSendingForm()) event.preventDefault();
 });
 
+// A double click is one action.
+document.addEventListener("click", (event) => {
+  if (event.detail > 1 && event.target.closest("button") && isSendingForm()) event.preventDefault();
+});
+
 // While the button of a form is disabled, the browser ignores Enter without any event for the form.
 document.addEventListener("keydown", ({ isComposing, key, target }) => {
   const isSubmitting = key === "Enter" && !isComposing && target.matches("[method=post] input");
-  if (isSubmitting && isSendingForm() && changedWhileWaiting.size) complain(texts().busy);
+  if (isSubmitting && isSendingForm() && changedSinceRequest.size) complain(texts().busy);
+});
+
+// A search waits until the response to a form has arrived. That response contains the earlier list and selection.
+const SEARCH_FORM = "[role=search]";
+const unappliedFilters = new Set(); // the fields of the search form that were changed after the list was requested
+const isSearch = ({ target }) => target?.id === "links";
+
+document.addEventListener("htmx:confirm", (event) => {
+  if (isSearch(event.detail) && isSendingForm()) event.preventDefault();
+});
+
+document.addEventListener("htmx:beforeSend", ({ detail }) => {
+  if (detail.requestConfig.verb === "get") return;
+  for (const request of pendingRequests) if (isSearch(request)) request.xhr.abort();
+  detail.xhr.addEventListener("loadend", () => {
+    if (unappliedFilters.size) document.querySelector(SEARCH_FORM)?.requestSubmit();
+  });
 });
 
 // ---- unsaved input
@@ -141,21 +163,22 @@ addEventListener("popstate", (event) => {
 
 // ---- keeping input when htmx replaces a page or the list
 
-const KEPT_FORM = ":is(.settings, .shorten)";
-const KEPT_WHILE_WAITING = `:is(${KEPT_FORM}, .fields, #links) *, #search`; // `.fields` is also used for keys and people
-const changedWhileWaiting = new Set();
+const KEPT_FORM = ":is(.settings, .shorten)"; // all unsaved input is kept
+const KEPT_WHILE_WAITING = `:is(${KEPT_FORM}, .fields, #links) *, #search`; // input is kept if it came after the request
+const changedSinceRequest = new Set();
 let keptFields = [];
 let fieldInUse; // the kept field that has the focus
 let keptComplaint = "";
 
-const replacesFields = ({ boosted, target }) => boosted || target.id === "links";
+const replacesFields = (request) => request.boosted || isSearch(request);
 
 document.addEventListener("htmx:beforeRequest", ({ detail }) => {
-  if (replacesFields(detail) && !isSendingForm()) changedWhileWaiting.clear();
+  if (replacesFields(detail) && !isSendingForm()) changedSinceRequest.clear();
 });
 
 document.addEventListener("input", ({ target }) => {
-  if (target.matches(KEPT_WHILE_WAITING)) changedWhileWaiting.add(target);
+  if (target.matches(KEPT_WHILE_WAITING)) changedSinceRequest.add(target);
+  if (target.closest(SEARCH_FORM)) unappliedFilters.add(target);
 });
 
 // Keep what was changed while waiting. If the same page is loaded again, for example with another period, keep unsaved
@@ -165,27 +188,28 @@ document.addEventListener("htmx:beforeSwap", (event) => {
   if (!shouldSwap || !replacesFields(event.detail)) return;
   const isSamePage = new URL(xhr.responseURL).pathname === location.pathname;
   const isGet = requestConfig.verb === "get";
-  const searchFields = isGet ? [] : document.querySelectorAll("#search:not(:placeholder-shown)"); // it may be pending
-  if (!boosted) keptFields = [...changedWhileWaiting].filter((field) => event.target.contains(field));
-  else if (requestConfig.elt.matches(KEPT_FORM)) keptFields = [...changedWhileWaiting];
-  else if (isSamePage && !isUnfinished()) keptFields = [...editedFields(KEPT_FORM), ...searchFields, ...changedWhileWaiting];
+  if (!boosted) keptFields = [...changedSinceRequest].filter((field) => event.target.contains(field));
+  else if (requestConfig.elt.matches(KEPT_FORM)) keptFields = [...changedSinceRequest];
+  else if (isSamePage && !isUnfinished()) keptFields = [...editedFields(KEPT_FORM), ...changedSinceRequest];
   else if (isGet && hasUnsavedInput() && !confirmLeaving()) event.preventDefault();
+  if (!isGet) keptFields.push(...unappliedFilters);
   fieldInUse = keptFields.find((field) => field === document.activeElement);
-  keptComplaint = boosted && !isGet ? document.getElementById("complaint").textContent : ""; // about an ignored form
+  keptComplaint = isGet ? "" : document.getElementById("complaint").textContent; // for example, about an ignored form
 });
 
 function replacementOf({ id, name, value }) {
   return document.getElementById(id) ?? document.querySelector(
-    name === "code" ? `.links [value="${CSS.escape(value)}"]` : `${KEPT_FORM} [name="${name}"]`);
+    name === "code" ? `.links [value="${CSS.escape(value)}"]` : `:is(${KEPT_FORM}, ${SEARCH_FORM}) [name="${name}"]`);
 }
 
 document.addEventListener("htmx:afterSettle", ({ detail }) => {
   if (!replacesFields(detail)) return;
   if (keptComplaint) complain(keptComplaint);
+  for (const field of unappliedFilters) if (detail.boosted || !changedSinceRequest.has(field)) unappliedFilters.delete(field);
   for (const old of keptFields.splice(0)) {
     const field = replacementOf(old);
     field?.closest("details")?.setAttribute("open", "");
-    if (field) setAndNotify(field, { value: old.value, checked: old.checked });
+    if (field) setAndFireInput(field, { value: old.value, checked: old.checked });
   }
   // The form for the selected links is visible only now, after they have been checked.
   const field = fieldInUse && replacementOf(fieldInUse);
@@ -398,7 +422,10 @@ document.addEventListener("pointerdown", () => { typedAt = -Infinity; });
 document.addEventListener("keydown", (event) => {
   const isTyping = event.target.matches(TEXT_FIELD) || event.timeStamp - typedAt < TYPING_PAUSE_MS;
   typedAt = isTyping && !["Escape", "Tab", "Enter"].includes(event.key) ? event.timeStamp : -Infinity;
-  if (isTyping && !event.target.matches(TEXT_FIELD)) return;
+  if (isTyping && !event.target.matches(TEXT_FIELD)) {
+    if ([" ", "Enter"].includes(event.key)) event.preventDefault(); // a button such as "Undo" may have the focus now
+    return;
+  }
   if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk".includes(event.key)) return;
   if (!usesShortcuts() || event.target.closest("dialog")) return;
   if (event.target.matches(TEXT_FIELD)) {
