@@ -206,6 +206,8 @@ def _measure_updates(run: Run, database: str, shortener: Service, pages: Service
 def _pages(count: int) -> Mapping[str, str]:
     return {
         **{name: f"/ui?{query}" for name, query in _FILTERS.items()},
+        "two characters without a match": "/ui?q=福袋",
+        "two characters that every link has, most clicks": "/ui?q=ex&sort=clicks",
         "most clicks": "/ui?sort=clicks",
         "a tag of 1 link in 8, most clicks": "/ui?tag=shop&sort=clicks",
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",

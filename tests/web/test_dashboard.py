@@ -241,12 +241,30 @@ async def test_the_search_covers_code_target_title_and_tags(browser: httpx.Async
     assert await found(browser, q="nothing") == await found(browser, q="a\0b") == []
 
 
-async def test_a_search_with_fewer_than_three_characters_keeps_the_list(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", code="first")
-    page = text_of(await browser.get("/ui?q=zz"))
-    assert "Type at least 3 characters to search." in page
-    assert "first" in page
-    assert "Type at least" not in text_of(await browser.get("/ui?q=zzz"))
+async def test_a_search_with_fewer_than_three_characters_finds_links(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="first", title="福袋")
+    await shorten(browser, "https://example.com/正月", code="second", tags="hr")
+    assert await found(browser, q="福袋") == await found(browser, q="袋") == ["first"]
+    assert await found(browser, q="HR") == await found(browser, q="正月") == ["second"]
+    assert await found(browser, q="zz") == []
+    assert "second" not in (await browser.get("/ui/links.csv?q=福袋")).text
+    assert "were searched" not in text_of(await browser.get("/ui?q=zz"))
+
+
+async def test_the_list_says_that_a_short_search_skips_older_links(
+    browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("urlshortener.links.sql_lists.MAX_SCANNED_LINKS", 2)
+    monkeypatch.setattr("urlshortener.web.dashboard.links.MAX_SCANNED_LINKS", 2)
+    for code in ("first", "second", "third"):
+        clock.advance(seconds=1)
+        await shorten(browser, "https://example.com/", code=code, title="福袋です")
+    assert await found(browser, q="福袋") == ["third", "second"]
+    assert "Only the newest 2 links were searched." in text_of(await browser.get("/ui?q=福袋"))
+    assert await found(browser, q="福袋で") == ["third", "second", "first"]
+    refused = await browser.post("/ui/change?q=福袋", data={"action": "delete", "all": "yes", "total": "2"})
+    assert "at least 3 characters" in text_of(refused)
+    assert len(await found(browser)) == 3
 
 
 async def test_a_tag_in_the_list_leads_to_its_links(browser: httpx.AsyncClient) -> None:

@@ -24,6 +24,7 @@ from urlshortener.links.selection import (
     CREATED,
     DELETED,
     LAST_CLICK,
+    MAX_SCANNED_LINKS,
     LinkFilter,
     LinkPage,
     PageCursor,
@@ -52,7 +53,7 @@ class SqlLinkLists:
 
     async def page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
-        conditions = replace(self._conditions(selection), until=until)
+        conditions = replace(await self._conditions(selection), until=until)
         query = ListQuery(_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
         rows = await self._list(query)
         found = [Link(*row[:-1]) for row in rows[:limit]]
@@ -132,7 +133,7 @@ class SqlLinkLists:
         return rows
 
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
-        conditions = self._conditions(selection)
+        conditions = await self._conditions(selection)
         if selection.codes is not None and sort is None:  # the index of codes is fastest
             statement = select(links.c.code).where(*conditions.all(checked=conditions.terms)).limit(limit)
             return [row[0] for row in await self._read(statement, is_fast=True)]
@@ -140,7 +141,7 @@ class SqlLinkLists:
         return [row[0] for row in await self._list(query)]
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
-        conditions = self._conditions(selection)
+        conditions = await self._conditions(selection)
         if limit is None:
             sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions)
             return await self._count(await self._for_all_matches(sample))
@@ -174,8 +175,14 @@ class SqlLinkLists:
         await asyncio.sleep(0)  # let redirects run before the next statement is built
         return sample
 
-    def _conditions(self, selection: LinkFilter) -> FilterConditions:
-        return FilterConditions(self._database, selection, self._now())
+    async def _conditions(self, selection: LinkFilter) -> FilterConditions:
+        conditions = FilterConditions(self._database, selection, self._now())
+        if not selection.short_text:
+            return conditions
+        # Find the time first. With a subquery, the database could not tell that few links have to be checked.
+        times = select(links.c.created_at).where(*replace(conditions, selection=selection.unfiltered).rest())
+        oldest = await self._read(times.order_by(links.c.created_at.desc()).offset(MAX_SCANNED_LINKS - 1).limit(1))
+        return conditions.created_since(oldest[0][0]) if oldest else conditions
 
     async def _count(self, conditions: Conditions, limit: int | None = None) -> int:
         ((count,),) = await self._read(count_statement(conditions, limit))

@@ -181,6 +181,8 @@ class FilterConditions:
             conditions.append(links.c.created_by == selection.created_by)
         if selection.target is not None:
             conditions.append(links.c.target == selection.target)
+        if selection.short_text:
+            conditions.append(without_index(_has_text(self.database.search, selection.short_text)))
         if selection.codes is not None:
             conditions.append(self.database.any_of(links.c.code, list(filter(is_link_key, selection.codes))))
         return conditions

@@ -11,7 +11,7 @@ from starlette.responses import Response
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound, Unavailable
 from urlshortener.links.link import Change, Link
-from urlshortener.links.selection import ALL, LinkFilter, LinkPage
+from urlshortener.links.selection import ALL, MAX_SCANNED_LINKS, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
@@ -212,6 +212,7 @@ class LinkPages:
             links=page.links,
             total=total,
             max_total=_MAX_TOTAL,
+            scanned_links=MAX_SCANNED_LINKS if await self._is_search_incomplete(principal, view) else None,
             counts=counts,
             view=view,
             states=STATES,
@@ -236,6 +237,12 @@ class LinkPages:
             return await self._links.count(principal, view.selection, _MAX_TOTAL + 1)
         except Unavailable:
             return None
+
+    async def _is_search_incomplete(self, principal: Principal, view: ListView) -> bool:
+        """Whether older links were not searched, because the text is too short."""
+        if not view.short_text:
+            return False
+        return await self._links.count(principal, view.selection.unfiltered, MAX_SCANNED_LINKS + 1) > MAX_SCANNED_LINKS
 
     async def _find_created(self, request: Request, principal: Principal) -> Link | None:
         code = request.query_params.get("created")

@@ -90,8 +90,10 @@ class ListView:
         )
 
     @property
-    def is_search_too_short(self) -> bool:
-        return 0 < len(normalise_search(self.q)) < MIN_SEARCH_LENGTH
+    def short_text(self) -> str:
+        """The search text if it is too short for the search index, or else an empty string."""
+        text = normalise_search(self.q)
+        return text if len(text) < MIN_SEARCH_LENGTH else ""
 
     @property
     def searched_domain(self) -> str:
@@ -118,9 +120,10 @@ class ListView:
 
     @property
     def selection(self) -> LinkFilter:
-        """The filter for this view. A search text that is too short is ignored."""
+        """The filter for this view."""
         return LinkFilter(
-            text="" if self.is_search_too_short else self.q,
+            text="" if self.short_text else self.q,
+            short_text=self.short_text,
             tag=self.tag or None,
             domain=self.domain or None,
             target=self.target or None,
