@@ -94,6 +94,10 @@ def test_empty_rows_and_columns_are_ignored_and_rows_keep_their_numbers() -> Non
     assert [(row.number, row.link) for row in rows] == [(4, NewLink(URL, note="two\nlines")), (7, NewLink(f"{URL}2"))]
 
 
+def test_tags_can_be_separated_by_japanese_commas() -> None:
+    assert links_of(f"url,tags\n{URL},正月、チラシ") == [NewLink(URL, tags=["正月", "チラシ"])]
+
+
 def test_a_single_column_may_contain_separators() -> None:
     assert links_of(f"url\n{URL}?a=1,2;3\n") == [NewLink(f"{URL}?a=1,2;3")]
 

@@ -351,3 +351,12 @@ async def test_campaign_columns_are_added_to_the_url(browser: httpx.AsyncClient)
     fields = dict(_Form(chosen.text).fields)
     assert fields["url"] == "https://example.com/a?utm_source=poster&utm_campaign=spring"
     assert fields["tags"] == "print"
+
+
+@pytest.mark.parametrize(("language", "names"), [("ja", "リンク先,タイトル,タグ"), ("de", "Ziel,titel,Tags")])
+async def test_columns_can_have_the_names_that_the_page_shows(
+    browser: httpx.AsyncClient, language: str, names: str
+) -> None:
+    browser.headers["Accept-Language"] = language
+    page = await check(browser, f"{names}\nhttps://example.com/,Sale,spring")
+    assert {("title", "Sale"), ("tags", "spring")} <= set(_Form(page.text).fields)

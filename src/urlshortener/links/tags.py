@@ -9,7 +9,13 @@ from urlshortener.messages import Message
 MAX_TAGS = 32
 MAX_TAG_LENGTH = 64
 
+_COMMA = re.compile("[,\N{IDEOGRAPHIC COMMA}\N{FULLWIDTH COMMA}]")
 _TAG = re.compile(rf"[^\x00-\x1f\x7f-\x9f\ud800-\udfff,]{{1,{MAX_TAG_LENGTH}}}")
+
+
+def split_tags(text: str) -> list[str]:
+    """Split a text at commas, including the Japanese ones. Empty parts are left out."""
+    return [tag for tag in map(str.strip, _COMMA.split(text)) if tag]
 
 
 def normalise_tag(text: str, field: str = "tags") -> str:

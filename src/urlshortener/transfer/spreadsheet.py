@@ -13,6 +13,7 @@ from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.field_synonyms import find, nearest, plain_name
 from urlshortener.links.link import ClickTotal, Link
 from urlshortener.links.service import NewLink
+from urlshortener.links.tags import split_tags
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import TableRow, read_table
 from urlshortener.transfer.formulas import escape_formula, unescape_formula
@@ -154,7 +155,7 @@ def _word(text: str, _: tzinfo) -> str:
 
 
 def _tags(text: str, _: tzinfo) -> list[str]:
-    return [tag for tag in map(str.strip, text.split(",")) if tag]
+    return split_tags(text)
 
 
 def _yes_or_no(text: str, _: tzinfo) -> bool:

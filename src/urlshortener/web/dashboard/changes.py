@@ -16,12 +16,12 @@ from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.tags import normalise_tag
+from urlshortener.links.tags import normalise_tag, split_tags
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
 from urlshortener.web.dashboard.forms import read_fields
-from urlshortener.web.dashboard.link_form import error_message, read_end, split_tags, with_scheme
+from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
 from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
@@ -137,7 +137,8 @@ class ChangePages:
         count = (await self._links.change_many(principal, codes, change, own_hosts)).count
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
-        return _finished(view, form["action"], count, codes)
+        # Restored links are not selected, or the next "Delete" would include them.
+        return _finished(view, form["action"], count, () if change.restore else codes)
 
     async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
         """Erase deleted links permanently, and return their number. Links that have been restored are kept."""

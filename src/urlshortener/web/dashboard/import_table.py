@@ -14,12 +14,14 @@ from datetime import tzinfo
 import msgspec
 
 from urlshortener.errors import InvalidBody, InvalidRequest
+from urlshortener.field_synonyms import find
 from urlshortener.links.service import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import TableRow, read_table
 from urlshortener.transfer.spreadsheet import format_rows, match_columns, read_links, redundant_columns, unknown_columns
 from urlshortener.web.dashboard.link_form import with_scheme
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
+from urlshortener.web.translation import translate
 
 MAX_ROWS = 100_000
 PART_ROWS = 1_000
@@ -76,7 +78,7 @@ class LinkTable:
             raise InvalidBody(Message("There are no rows below the names of the columns."))
         if len(rows) > MAX_ROWS:
             raise InvalidBody(Message("The table has more than %(max)s links. %(advice)s", max=MAX_ROWS, advice=ADVICE))
-        names = _with_url(table.names, rows)
+        names = _with_url(_with_english_names(table.names), rows)
         unknown = {*unknown_columns(names), *redundant_columns(names)}
         fields = match_columns(["" if name in unknown else name for name in names])
         values = [_values(fields, names, row) for row in rows]
@@ -188,6 +190,14 @@ def _values(fields: Sequence[str | None], names: Sequence[str], row: TableRow) -
     parameters = dict(zip(map(_parameter, names), row.cells, strict=False))
     values["url"] = add_parameters(values.get("url", ""), parameters)
     return values
+
+
+def _with_english_names(names: Sequence[str]) -> Sequence[str]:
+    """Replace the labels of the main columns in the reader's language, unless another column has the same meaning."""
+    unknown = unknown_columns(names)
+    missing = [column for column in (*_ALWAYS_SHOWN, "note") if not any(find(name, [column]) for name in names)]
+    by_label = {translate(COLUMNS[column]).lower(): column for column in missing}
+    return [by_label.pop(name.lower(), name) if name in unknown else name for name in names]
 
 
 def _with_url(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[str]:

@@ -1,7 +1,7 @@
 """Translates between the HTML forms for links and the values that `LinkService` accepts."""
 
 import re
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping
 from datetime import datetime, tzinfo
 from typing import Any
 
@@ -9,6 +9,7 @@ from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.link import IF_NONE, MERGE, NEVER, UNCHANGED, Change, Link
 from urlshortener.links.service import NewLink
+from urlshortener.links.tags import split_tags
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
@@ -127,10 +128,6 @@ def with_scheme(text: str) -> str:
     if url.startswith(tuple(_QUOTES)):  # otherwise, a quote at the end is a part of the URL: `/wiki/Breakin'`
         url = url.strip(_QUOTES + " ")
     return f"https://{url}" if _BEGINS_WITH_HOST.match(url) else url
-
-
-def split_tags(text: str) -> Sequence[str]:
-    return [tag for tag in text.split(",") if tag.strip()]
 
 
 def _format_time(at: datetime | None, zone: tzinfo) -> str:
