@@ -180,6 +180,18 @@ def test_a_person_follows_a_campaign_without_javascript(chromium: Browser, syste
         expect(page.get_by_role("heading", level=1)).to_have_text("Poster")
 
 
+def test_the_page_of_all_clicks_leads_to_the_tags_of_the_most_clicked_links(chromium: Browser, system: System) -> None:
+    code = create_link(system, tags=["best seller"])
+    for _ in range(20):  # more than on the links of other tests
+        click(system, code)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        open_clicks(page, system, f"/ui/links/{code}", 20)
+        page.goto(f"{pages_of(system)}/ui/clicks")
+        page.get_by_role("link", name="best seller").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Clicks on links with the tag “best seller”")
+
+
 def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system: System) -> None:
     code = create_link(system, tags=["town fair"])
     click(system, code)

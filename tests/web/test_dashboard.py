@@ -539,9 +539,40 @@ async def test_a_deleted_link_can_be_restored_from_the_list(browser: httpx.Async
     assert "Deleted cat Undo" in text_of(page)
     assert await found(browser) == []
     restored = await browser.post("/ui/change", data={"action": "restore", "code": "cat"})
-    assert "Restored 1 link." in text_of(await browser.get(restored.headers["Location"]))
+    page = await browser.get(restored.headers["Location"])
+    assert "Restored 1 link." in text_of(page)
+    assert not re.search('value="cat"[^>]* checked', page.text), "the next change would include the restored link"
     assert await found(browser) == ["cat"]
     assert "Deleted cat" not in text_of(await browser.get(deleted.headers["Location"]))
+
+
+async def test_the_tags_of_the_listed_links_are_suggested(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", tags="winter, 正月、チラシ")
+    [suggestions] = re.findall(r'<datalist id="listed-tags">(.*?)</datalist>', (await browser.get("/ui")).text)
+    assert suggestions.split("<option>")[1:] == ["winter", "チラシ", "正月"]
+
+
+@pytest.mark.parametrize(
+    ("path", "shown"),
+    [
+        ("正月/grüße", "正月/grüße"),
+        ("a%20b%2Fc", "a%20b%2Fc"),
+        ("%E2%80%AEfdp.exe", "%E2%80%AEfdp.exe"),  # reverses the direction of the text
+        ("%E3%85%A4", "%E3%85%A4"),  # an invisible letter
+        ("%E6%AD", "%E6%AD"),  # incomplete
+    ],
+)
+async def test_only_letters_are_decoded_in_a_shown_url(browser: httpx.AsyncClient, path: str, shown: str) -> None:
+    await shorten(browser, f"https://example.com/{path}", code="cat")
+    for page in ("/ui", "/ui/links/cat"):
+        assert f"example.com/{shown} " in text_of(await browser.get(page))
+
+
+async def test_the_page_of_a_link_leads_to_its_printable_qr_code(browser: httpx.AsyncClient) -> None:
+    for code in ("cat", "dog"):
+        await shorten(browser, "https://example.com/", code=code)
+    [url] = re.findall('href="([^"]+)">Print this QR code', (await browser.get("/ui/links/cat")).text)
+    assert re.findall('class="unbroken">(.*?)<', (await browser.get(url)).text) == ["cat"]
 
 
 async def test_an_unknown_link_has_no_page(browser: httpx.AsyncClient) -> None:

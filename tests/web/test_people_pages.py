@@ -79,6 +79,17 @@ async def test_an_admin_who_gives_up_the_role_returns_to_the_list(visitor: httpx
     assert changed.headers["Location"] == "/ui"
 
 
+async def test_the_header_names_the_person_and_their_role(visitor: httpx.AsyncClient, people: People) -> None:
+    await sign_in(visitor, people, Role.VIEWER)
+    assert f"{ANA} · Viewer" in text_of(await visitor.get("/ui"))
+
+
+async def test_an_admin_is_told_that_an_old_password_still_works(browser: httpx.AsyncClient, people: People) -> None:
+    assert "old password" not in text_of(await browser.post("/ui/people", data={"email": ANA, "role": "viewer"}))
+    await people.accept(await people.invite(ADMIN, ANA), PASSWORD)
+    assert "The old password works until" in text_of(await browser.post("/ui/people", data={"reset": ANA}))
+
+
 async def test_another_site_cannot_accept_an_invitation(visitor: httpx.AsyncClient, people: People) -> None:
     link = f"/ui/invitation/{await people.invite(ADMIN, ANA)}"
     response = await visitor.post(link, data={"password": PASSWORD}, headers={"Origin": "http://evil.example"})

@@ -13,6 +13,7 @@ async def test_a_plus_after_the_code_shows_the_target_instead_of_redirecting(
     page = await shortener.get(path)
     assert (page.status_code, page.headers["Content-Type"]) == (200, "text/html; charset=utf-8")
     assert "https://example.com/?a=1&amp;b=%3Cscript%3E</p>" in page.text
+    assert '<p class="host">example.com</p>' in page.text
     assert 'href="/cat"' in page.text
     assert (await shortener.head(path)).status_code == 200
     assert spool.appended == []

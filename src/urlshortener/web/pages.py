@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from hashlib import sha256
 from typing import Any
+from urllib.parse import urlsplit
 
 from starlette.responses import HTMLResponse, Response
 
@@ -95,7 +96,8 @@ def dashboard_problem_page(status: int, detail: str, language: str) -> str:
 
 
 def preview_page(code: str, target: str, language: str) -> str:
-    return _render("preview.html", language, title=Message("This short link leads to"), code=code, target=target)
+    title = Message("This short link leads to")
+    return _render("preview.html", language, title=title, code=code, target=target, host=urlsplit(target).hostname)
 
 
 def api_documentation(

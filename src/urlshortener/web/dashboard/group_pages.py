@@ -1,7 +1,7 @@
 """The pages with the clicks on all links, and on the links with a tag."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Sequence
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -9,6 +9,7 @@ from starlette.responses import Response
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.service import AnalyticsService
+from urlshortener.links.link import Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import normalise_tag
@@ -16,7 +17,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ALL_CLICKS
 from urlshortener.web.dashboard.clicks import PERIODS, Clicks, ClicksReader, View
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
-from urlshortener.web.dashboard.list_view import ListView
+from urlshortener.web.dashboard.list_view import ListView, common_tags
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
@@ -47,7 +48,9 @@ class GroupPages:
         if content := request.query_params.get("csv"):
             return await self._clicks.download(view, subject, group.tag if group else "all", content, zone)
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
-        part = await render_clicks(view, clicks, explanation, zone, titles=await self._find_titles(principal, clicks))
+        top_links = await self._find_top_links(principal, clicks)
+        titles = {link.code: link.title for link in top_links}
+        part = await render_clicks(view, clicks, explanation, zone, titles=titles)
         if is_partial(request):
             return refresh(request, part)
         return await render(
@@ -57,13 +60,13 @@ class GroupPages:
             periods=self._clicks.group_periods() if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None),
             group=group,
+            tags=common_tags(top_links),
             all_links=ListView(),
         )
 
-    async def _find_titles(self, principal: Principal, clicks: Clicks | None) -> Mapping[str, str | None]:
-        """Return the titles of the most clicked links, by code. Deleted links are left out."""
+    async def _find_top_links(self, principal: Principal, clicks: Clicks | None) -> Sequence[Link]:
+        """Return the most clicked links, except deleted ones."""
         if not clicks or not clicks.top_links:
-            return {}
+            return []
         codes = tuple(clicks.top_links)
-        page = await self._links.list(principal, len(codes), None, LinkFilter(codes=codes))
-        return {link.code: link.title for link in page.links}
+        return (await self._links.list(principal, len(codes), None, LinkFilter(codes=codes))).links

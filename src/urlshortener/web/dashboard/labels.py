@@ -1,4 +1,8 @@
-"""Translatable labels for values that are stored in English."""
+"""Labels for stored values: translatable names, and URLs in a readable form."""
+
+import re
+import unicodedata
+from urllib.parse import unquote
 
 from urlshortener.analytics.locations import UNKNOWN
 from urlshortener.analytics.sources import DIRECT, QR_CODE
@@ -6,6 +10,9 @@ from urlshortener.analytics.user_agents import OTHER
 from urlshortener.messages import Message
 from urlshortener.principal import Role
 from urlshortener.web.translation import country_name
+
+_ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8
+_FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
 
 ROLE_NAMES = {Role.VIEWER: Message("Viewer"), Role.EDITOR: Message("Editor"), Role.ADMIN: Message("Admin")}
 
@@ -32,3 +39,14 @@ _VALUE_NAMES = {
 def value_name(dimension: str, value: str) -> str:
     """Return the name of a value in a breakdown."""
     return _VALUE_NAMES.get(value) or (country_name(value) if dimension == "country" else value)
+
+
+def readable_url(url: str) -> str:
+    """Decode the non-ASCII letters in a URL. Other characters stay encoded, because they can disguise an address."""
+    return _ENCODED_CHARACTER.sub(_decode_letter, url)
+
+
+def _decode_letter(match: re.Match[str]) -> str:
+    character = unquote(match[0])
+    is_letter = character.isalpha() and unicodedata.bidirectional(character) == "L" and character not in _FILLERS
+    return character if is_letter else match[0]

@@ -34,7 +34,7 @@ from urlshortener.web.dashboard.link_form import (
     target_of,
 )
 from urlshortener.web.dashboard.list_view import PERIODS as LIST_PERIODS
-from urlshortener.web.dashboard.list_view import SORTS, STATES, ListView
+from urlshortener.web.dashboard.list_view import SORTS, STATES, ListView, common_tags
 from urlshortener.web.dashboard.qr_codes import (
     MAX_QR_CODES,
     QR_CODES_ON_A_PAGE,
@@ -210,6 +210,7 @@ class LinkPages:
             message=message_of(request.query_params),
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
+            suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
             scanned_links=MAX_SCANNED_LINKS if await self._is_search_incomplete(principal, view) else None,

@@ -2,7 +2,8 @@
 
 import dataclasses
 import re
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Any
@@ -11,6 +12,7 @@ from urllib.parse import urlencode
 from starlette.datastructures import QueryParams
 
 from urlshortener.errors import InvalidRequest
+from urlshortener.links.link import Link
 from urlshortener.links.selection import (
     ACTIVE,
     CHANGED,
@@ -30,6 +32,7 @@ from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
 
 _MAX_SEARCH_LENGTH = 200
+_MAX_COMMON_TAGS = 15
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
 
 STATES = {
@@ -149,6 +152,12 @@ class ListView:
 
 
 _DEFAULTS = {field.name: field.default for field in dataclasses.fields(ListView) if field.name != "zone"}
+
+
+def common_tags(links: Iterable[Link]) -> Sequence[str]:
+    """Return the most frequent tags of these links, sorted by name. Reading all tags would delay a page."""
+    counts = Counter(tag for link in links for tag in link.tags)
+    return sorted(tag for tag, _ in counts.most_common(_MAX_COMMON_TAGS))
 
 
 def _url(path: str, query: Mapping[str, object]) -> str:

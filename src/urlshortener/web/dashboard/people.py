@@ -59,7 +59,9 @@ class PeoplePages:
             if known
             else email
         )
-        return await self._page(principal, {}, link, invited)
+        everybody = await self._people.list(principal)
+        has_password = any(person.has_password for person in everybody if known and person.email == known.name)
+        return await self._page(principal, {}, link, invited, has_password=has_password)
 
     async def _remove(self, principal: Principal, person_id: UUID, *, is_confirmed: bool) -> Response:
         person = await self._find(principal, person_id)
@@ -100,6 +102,7 @@ class PeoplePages:
         error: InvalidRequest | None = None,
         saved: str = "",  # the id of a person whose role has been changed
         is_removed: bool = False,
+        has_password: bool = False,  # whether the invited person has one
     ) -> Response:
         return await render(
             "people.html",
@@ -109,6 +112,7 @@ class PeoplePages:
             invited=invited,
             saved=saved,
             is_removed=is_removed,
+            has_password=has_password,
             people=await self._people.list(principal),
             roles=_ROLES,
         )
