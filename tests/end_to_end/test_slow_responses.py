@@ -361,3 +361,35 @@ def test_a_double_click_is_one_action(chromium: Browser, system: System) -> None
         release(page, held)
         expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
         expect(page.get_by_text(IGNORED)).to_be_hidden()
+
+
+def test_input_after_a_delayed_search_is_kept(chromium: Browser, system: System) -> None:
+    first, second, third = (create_link(system) for _ in range(3))
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        held, field = hold_next(page, "/ui/change"), page.get_by_label("Tag", exact=True)
+        page.get_by_label(f"Select {first}").check()
+        page.get_by_role("button", name="Enable").click()
+        page.get_by_label(f"Select {second}").check()
+        page.get_by_label("Order").select_option("changed")
+        page.get_by_label(f"Select {third}").check()
+        field.fill("sum")
+        release(page, held)
+        expect(page).to_have_url(re.compile("sort=changed"))
+        page.keyboard.type("mer")
+        expect(field).to_have_value("summer")
+        expect(page.locator(".links :checked")).to_have_attribute("value", third)
+
+
+def test_undo_keeps_a_later_search(chromium: Browser, system: System) -> None:
+    deleted, other = create_link(system), create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_label(f"Select {deleted}").check()
+        page.keyboard.press("Delete")
+        expect(page.get_by_role("button", name="Undo")).to_be_focused()
+        page.get_by_label("Search").fill(other)
+        expect(page).to_have_url(re.compile(f"q={other}"))
+        page.get_by_role("button", name="Undo").click()
+        expect(page.get_by_text("Restored 1 link.")).to_be_visible()
+        expect(page.get_by_label("Search")).to_have_value(other)

@@ -261,6 +261,7 @@ async def test_the_list_says_that_a_short_search_skips_older_links(
         await shorten(browser, "https://example.com/", code=code, title="福袋です")
     assert await found(browser, q="福袋") == ["third", "second"]
     assert "Only the newest 2 links were searched." in text_of(await browser.get("/ui?q=福袋"))
+    assert "None of the searched links matches." in text_of(await browser.get("/ui?q=zz"))
     assert await found(browser, q="福袋で") == ["third", "second", "first"]
     refused = await browser.post("/ui/change?q=福袋", data={"action": "delete", "all": "yes", "total": "2"})
     assert "at least 3 characters" in text_of(refused)
@@ -556,16 +557,25 @@ async def test_the_tags_of_the_listed_links_are_suggested(browser: httpx.AsyncCl
     ("path", "shown"),
     [
         ("正月/grüße", "正月/grüße"),
+        ("東京タワー・ツリー", "東京タワー・ツリー"),
+        ("%C3%BC%80", "%C3%BC%80"),  # not UTF-8
         ("a%20b%2Fc", "a%20b%2Fc"),
         ("%E2%80%AEfdp.exe", "%E2%80%AEfdp.exe"),  # reverses the direction of the text
         ("%E3%85%A4", "%E3%85%A4"),  # an invisible letter
         ("%E6%AD", "%E6%AD"),  # incomplete
     ],
 )
-async def test_only_letters_are_decoded_in_a_shown_url(browser: httpx.AsyncClient, path: str, shown: str) -> None:
+async def test_only_harmless_text_is_decoded_in_a_url(browser: httpx.AsyncClient, path: str, shown: str) -> None:
     await shorten(browser, f"https://example.com/{path}", code="cat")
     for page in ("/ui", "/ui/links/cat"):
         assert f"example.com/{shown} " in text_of(await browser.get(page))
+
+
+async def test_a_tag_with_a_japanese_comma_can_be_removed(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await links.service.update(ADMIN, "cat", Change(tags=("春、夏", "春")), own_hosts((), ()))
+    await browser.post("/ui/change", data={"action": "remove_tag", "tag": "春、夏", "code": "cat"})
+    assert (await found(browser, tag="春、夏"), await found(browser, tag="春")) == ([], ["cat"])
 
 
 async def test_the_page_of_a_link_leads_to_its_printable_qr_code(browser: httpx.AsyncClient) -> None:

@@ -81,7 +81,7 @@ async def test_an_admin_who_gives_up_the_role_returns_to_the_list(visitor: httpx
 
 async def test_the_header_names_the_person_and_their_role(visitor: httpx.AsyncClient, people: People) -> None:
     await sign_in(visitor, people, Role.VIEWER)
-    assert f"{ANA} · Viewer" in text_of(await visitor.get("/ui"))
+    assert f"Viewer · {ANA}" in text_of(await visitor.get("/ui"))
 
 
 async def test_an_admin_is_told_that_an_old_password_still_works(browser: httpx.AsyncClient, people: People) -> None:

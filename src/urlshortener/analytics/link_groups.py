@@ -159,7 +159,7 @@ class LinkGroups:
         counts = await self._index.count_by_tag(_MAX_STORED_TAGS)
         tags = [tag for tag, links in counts.items() if links >= _MIN_LINKS_TO_STORE]
         await self._stored.keep_only(tags)
-        self._entries.clear()  # `store` would not correct the adjusted sums of other tags
+        self._entries.clear()  # nothing else corrects the adjusted sums of tags that are not stored
         return tags
 
     async def store(self, tag: str, first_day: int, today: int) -> None:

@@ -8,7 +8,7 @@ from uuid import UUID
 from urlshortener.links.link import Link
 
 MIN_SEARCH_LENGTH = 3  # shorter texts cannot use the search index
-MAX_SCANNED_LINKS = 5_000  # so they are only searched in this many of the newest links
+MAX_SCANNED_LINKS = 5_000  # a shorter text is searched for in this many of the newest links
 STATES = ACTIVE, SCHEDULED, EXPIRED, DISABLED = "active", "scheduled", "expired", "disabled"
 DELETED = "deleted"  # only in lists: deleted links can be restored, but not changed
 SORTS = CREATED, CHANGED, CLICKS, LAST_CLICK = "created", "changed", "clicks", "last_click"
@@ -35,7 +35,7 @@ class LinkFilter:
     short_text: str = ""  # like `text`, but of any length, and only among the MAX_SCANNED_LINKS newest links
 
     @property
-    def unfiltered(self) -> "LinkFilter":
+    def scope(self) -> "LinkFilter":
         """All links of the same space: the deleted ones if this filter selects deleted links, or else the others."""
         return LinkFilter(state=DELETED if self.state == DELETED else None, space=self.space)
 

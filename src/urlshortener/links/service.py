@@ -403,7 +403,7 @@ class LinkService:
         selection = self._check_filter(principal, selection)
         if selection == LinkFilter(space=principal.space):
             raise InvalidBody(Message("filter must contain at least one field."), "filter")
-        if selection.short_text:  # after each deleted link, an older one would be searched too
+        if selection.short_text:  # deleting matches would bring older links into the search
             raise InvalidBody(Message("q must have at least %(min)s characters.", min=MIN_SEARCH_LENGTH), "q")
         return selection
 

@@ -180,7 +180,7 @@ class SqlLinkLists:
         if not selection.short_text:
             return conditions
         # Find the time first. With a subquery, the database could not tell that few links have to be checked.
-        times = select(links.c.created_at).where(*replace(conditions, selection=selection.unfiltered).rest())
+        times = select(links.c.created_at).where(*replace(conditions, selection=selection.scope).rest())
         oldest = await self._read(times.order_by(links.c.created_at.desc()).offset(MAX_SCANNED_LINKS - 1).limit(1))
         return conditions.created_since(oldest[0][0]) if oldest else conditions
 

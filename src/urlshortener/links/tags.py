@@ -9,7 +9,7 @@ from urlshortener.messages import Message
 MAX_TAGS = 32
 MAX_TAG_LENGTH = 64
 
-_COMMA = re.compile("[,\N{IDEOGRAPHIC COMMA}\N{FULLWIDTH COMMA}]")
+_COMMA = re.compile("[,\N{IDEOGRAPHIC COMMA}\N{HALFWIDTH IDEOGRAPHIC COMMA}\N{FULLWIDTH COMMA}]")
 _TAG = re.compile(rf"[^\x00-\x1f\x7f-\x9f\ud800-\udfff,]{{1,{MAX_TAG_LENGTH}}}")
 
 

@@ -192,7 +192,8 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
         return BulkChange(expired_url=with_scheme(form["expired_url"]))
     changes = {
         "add_tag": BulkChange(add_tags=tags),
-        "remove_tag": BulkChange(remove_tags=tags),
+        # An existing tag may contain a Japanese comma, and its parts may be other tags.
+        "remove_tag": BulkChange(remove_tags=tuple(filter(str.strip, form.get("tag", "").split(",")))),
         "rename_tag": BulkChange(add_tags=(form.get("tag", ""),), remove_tags=(view.tag,)),
         "delete_tag": BulkChange(remove_tags=(view.tag,)),
         "remove_end": BulkChange(expires_at=None),

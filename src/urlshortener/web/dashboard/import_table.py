@@ -193,7 +193,7 @@ def _values(fields: Sequence[str | None], names: Sequence[str], row: TableRow) -
 
 
 def _with_english_names(names: Sequence[str]) -> Sequence[str]:
-    """Replace the labels of the main columns in the reader's language, unless another column has the same meaning."""
+    """Replace translated names of the main columns with the English ones, unless the table has that column already."""
     unknown = unknown_columns(names)
     missing = [column for column in (*_ALWAYS_SHOWN, "note") if not any(find(name, [column]) for name in names)]
     by_label = {translate(COLUMNS[column]).lower(): column for column in missing}

@@ -12,6 +12,7 @@ from urlshortener.principal import Role
 from urlshortener.web.translation import country_name
 
 _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8
+_JAPANESE_PUNCTUATION = frozenset("・、。「」")
 _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
 
 ROLE_NAMES = {Role.VIEWER: Message("Viewer"), Role.EDITOR: Message("Editor"), Role.ADMIN: Message("Admin")}
@@ -42,11 +43,12 @@ def value_name(dimension: str, value: str) -> str:
 
 
 def readable_url(url: str) -> str:
-    """Decode the non-ASCII letters in a URL. Other characters stay encoded, because they can disguise an address."""
-    return _ENCODED_CHARACTER.sub(_decode_letter, url)
+    """Decode the non-ASCII text in a URL. Characters that could disguise the address stay encoded."""
+    return _ENCODED_CHARACTER.sub(_decode_character, url)
 
 
-def _decode_letter(match: re.Match[str]) -> str:
+def _decode_character(match: re.Match[str]) -> str:
     character = unquote(match[0])
-    is_letter = character.isalpha() and unicodedata.bidirectional(character) == "L" and character not in _FILLERS
-    return character if is_letter else match[0]
+    is_visible = (character.isalnum() and character not in _FILLERS) or character in _JAPANESE_PUNCTUATION
+    is_right_to_left = any(unicodedata.bidirectional(each) in ("R", "AL", "AN") for each in character)
+    return character if is_visible and not is_right_to_left else match[0]

@@ -213,7 +213,7 @@ class LinkPages:
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
-            scanned_links=MAX_SCANNED_LINKS if await self._is_search_incomplete(principal, view) else None,
+            search_limit=MAX_SCANNED_LINKS if await self._is_search_incomplete(principal, view) else None,
             counts=counts,
             view=view,
             states=STATES,
@@ -243,7 +243,7 @@ class LinkPages:
         """Whether older links were not searched, because the text is too short."""
         if not view.short_text:
             return False
-        return await self._links.count(principal, view.selection.unfiltered, MAX_SCANNED_LINKS + 1) > MAX_SCANNED_LINKS
+        return await self._links.count(principal, view.selection.scope, MAX_SCANNED_LINKS + 1) > MAX_SCANNED_LINKS
 
     async def _find_created(self, request: Request, principal: Principal) -> Link | None:
         code = request.query_params.get("created")

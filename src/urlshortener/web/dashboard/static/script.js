@@ -110,21 +110,35 @@ document.addEventListener("keydown", ({ isComposing, key, target }) => {
   if (isSubmitting && isSendingForm() && changedSinceRequest.size) complain(texts().busy);
 });
 
-// A search waits until the response to a form has arrived. That response contains the earlier list and selection.
+// A search waits until the response to a form has arrived. Otherwise, that response would restore the earlier list.
 const SEARCH_FORM = "[role=search]";
 const unappliedFilters = new Set(); // the fields of the search form that were changed after the list was requested
 const isSearch = ({ target }) => target?.id === "links";
+let isSendingDelayedSearch = false;
 
 document.addEventListener("htmx:confirm", (event) => {
-  if (isSearch(event.detail) && isSendingForm()) event.preventDefault();
+  if (!isSearch(event.detail) || !isSendingForm()) return;
+  event.preventDefault();
+  for (const field of changedSinceRequest) if (field.closest("#links")) changedSinceRequest.delete(field);
 });
 
 document.addEventListener("htmx:beforeSend", ({ detail }) => {
   if (detail.requestConfig.verb === "get") return;
   for (const request of pendingRequests) if (isSearch(request)) request.xhr.abort();
-  detail.xhr.addEventListener("loadend", () => {
-    if (unappliedFilters.size) document.querySelector(SEARCH_FORM)?.requestSubmit();
-  });
+  detail.xhr.addEventListener("loadend", sendDelayedSearch);
+});
+
+function sendDelayedSearch() {
+  if (!unappliedFilters.size) return;
+  for (const field of unappliedFilters) changedSinceRequest.delete(field);
+  isSendingDelayedSearch = true; // keeps what was selected or typed after the filters were changed
+  document.querySelector(SEARCH_FORM)?.requestSubmit();
+  isSendingDelayedSearch = false;
+}
+
+// "Undo" returns to the current view, which a search may have changed.
+document.addEventListener("htmx:configRequest", ({ detail }) => {
+  if (detail.elt.matches("form.message")) detail.path = `/ui/change${location.search}`;
 });
 
 // ---- unsaved input
@@ -173,7 +187,7 @@ let keptComplaint = "";
 const replacesFields = (request) => request.boosted || isSearch(request);
 
 document.addEventListener("htmx:beforeRequest", ({ detail }) => {
-  if (replacesFields(detail) && !isSendingForm()) changedSinceRequest.clear();
+  if (replacesFields(detail) && !isSendingForm() && !isSendingDelayedSearch) changedSinceRequest.clear();
 });
 
 document.addEventListener("input", ({ target }) => {
@@ -274,7 +288,7 @@ document.addEventListener("htmx:afterSettle", (event) => {
 });
 
 document.addEventListener("htmx:afterSettle", (event) => {
-  if (event.target.id === "links") announce(document.querySelector("#too-short, #total, #links .empty p")?.textContent ?? "");
+  if (event.target.id === "links") announce(document.querySelector("#incomplete-search, #total, #links .empty p")?.textContent ?? "");
 });
 
 // Clicks
