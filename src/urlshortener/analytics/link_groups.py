@@ -155,7 +155,10 @@ class LinkGroups:
         return {code: count for code, count in counts.most_common() if count}
 
     async def choose_stored_tags(self) -> Sequence[str]:
-        """Return the tags that have enough links to need `store`. Delete the stored sums of all other tags."""
+        """Return the tags that have enough links to need `store`. Delete the stored sums of all other tags.
+
+        All sums in memory are discarded.
+        """
         counts = await self._index.count_by_tag(_MAX_STORED_TAGS)
         tags = [tag for tag, links in counts.items() if links >= _MIN_LINKS_TO_STORE]
         await self._stored.keep_only(tags)

@@ -59,9 +59,7 @@ class PeoplePages:
             if known
             else email
         )
-        everybody = await self._people.list(principal)
-        has_password = any(person.has_password for person in everybody if known and person.email == known.name)
-        return await self._page(principal, {}, link, invited, has_password=has_password)
+        return await self._page(principal, {}, link, invited, invited_again=known.name if known else "")
 
     async def _remove(self, principal: Principal, person_id: UUID, *, is_confirmed: bool) -> Response:
         person = await self._find(principal, person_id)
@@ -102,8 +100,9 @@ class PeoplePages:
         error: InvalidRequest | None = None,
         saved: str = "",  # the id of a person whose role has been changed
         is_removed: bool = False,
-        has_password: bool = False,  # whether the invited person has one
+        invited_again: str = "",  # the e-mail address of a known person who has just been invited
     ) -> Response:
+        people = await self._people.list(principal)
         return await render(
             "people.html",
             form={"email": "", "role": Role.EDITOR, **form},
@@ -112,7 +111,7 @@ class PeoplePages:
             invited=invited,
             saved=saved,
             is_removed=is_removed,
-            has_password=has_password,
-            people=await self._people.list(principal),
+            has_old_password=any(person.has_password for person in people if person.email == invited_again),
+            people=people,
             roles=_ROLES,
         )

@@ -131,7 +131,7 @@ document.addEventListener("htmx:beforeSend", ({ detail }) => {
 function sendDelayedSearch() {
   if (!unappliedFilters.size) return;
   for (const field of unappliedFilters) changedSinceRequest.delete(field);
-  isSendingDelayedSearch = true; // keeps what was selected or typed after the filters were changed
+  isSendingDelayedSearch = true; // so that input after the change of a filter is kept
   document.querySelector(SEARCH_FORM)?.requestSubmit();
   isSendingDelayedSearch = false;
 }
