@@ -68,6 +68,43 @@ async def test_a_short_password_does_not_use_up_the_invitation(people: People) -
     assert await people.accept(token, PASSWORD)
 
 
+async def test_changing_a_password_ends_other_sessions_and_invitations(people: People, sessions: Sessions) -> None:
+    ana = await people.accept(await people.invite(ADMIN, ANA.name), PASSWORD)
+    ben = await people.accept(await people.invite(ADMIN, "ben@example.org"), PASSWORD)
+    tokens = [await sessions.start(person) for person in (ana, ana, ben, None)]
+    invitation = await people.invite(ADMIN, ANA.name)
+    assert await people.change_password(ANA, PASSWORD, "battery staple", tokens[0])
+    assert [bool(await sessions.find(token)) for token in tokens] == [True, False, True, True]
+    assert await people.find_invited(invitation) is None
+    assert await people.check_password(ANA.name, PASSWORD) is None
+    assert await people.check_password(ANA.name, "battery staple") == ana
+    assert await people.check_password("ben@example.org", PASSWORD) == ben
+
+
+async def test_a_refused_password_changes_nothing(people: People, sessions: Sessions) -> None:
+    ana = await people.accept(await people.invite(ADMIN, ANA.name), PASSWORD)
+    other_session = await sessions.start(ana)
+    assert not await people.change_password(ANA, "a wrong guess", "battery staple", "")
+    with pytest.raises(InvalidBody):
+        await people.change_password(ANA, PASSWORD, "short", "")
+    assert await people.check_password(ANA.name, PASSWORD) == ana
+    assert await sessions.find(other_session) == ANA
+
+
+async def test_a_first_password_needs_an_invitation(people: People) -> None:
+    await people.invite(ADMIN, ANA.name)
+    assert not await people.change_password(ANA, "", PASSWORD, "")
+    assert not await people.has_password(ANA)
+
+
+async def test_only_one_of_several_concurrent_changes_of_a_password_succeeds(people: People) -> None:
+    await people.accept(await people.invite(ADMIN, ANA.name), PASSWORD)
+    tried = [f"battery staple {number}" for number in range(3)]
+    succeeded = await asyncio.gather(*(people.change_password(ANA, PASSWORD, new, "") for new in tried))
+    assert succeeded == [bool(await people.check_password(ANA.name, new)) for new in tried]
+    assert succeeded.count(True) == 1
+
+
 async def test_an_invitation_is_neither_a_session_nor_a_sign_in_link(people: People, sessions: Sessions) -> None:
     token = await people.invite(ADMIN, "ana@example.org")
     assert await sessions.find(token) is None

@@ -75,7 +75,7 @@ def test_a_person_replaces_a_forgotten_password_and_ends_a_session(chromium: Bro
         sign_in_with_password(office, email, "correct horse")
         expect(office.get_by_label("Shorten a link")).to_be_visible()
 
-        home.goto(f"{pages_of(system)}/ui/sessions")
+        home.goto(f"{pages_of(system)}/ui/account")
         other_session = home.get_by_role("main").get_by_role("listitem").filter(has_not_text="this browser")
         other_session.get_by_role("button").click()
         expect(other_session).to_have_count(0)

@@ -176,8 +176,8 @@ REQUESTS = [
     ("GET", "/ui/links.csv", Role.VIEWER),
     ("GET", "/ui/clicks", Role.VIEWER),
     ("GET", "/ui/live", Role.VIEWER),
-    ("GET", "/ui/sessions", Role.VIEWER),
-    ("POST", "/ui/sessions", Role.VIEWER),
+    ("GET", "/ui/account", Role.VIEWER),
+    ("POST", "/ui/account", Role.VIEWER),
     ("POST", "/ui", Role.EDITOR),
     ("POST", "/ui/links/cat", Role.EDITOR),
     ("POST", "/ui/change", Role.EDITOR),
@@ -243,12 +243,43 @@ async def test_admins_change_roles_and_remove_people(browser: httpx.AsyncClient,
 
 async def test_a_session_can_be_ended_from_another_browser(browser: httpx.AsyncClient) -> None:
     here = dict(browser.cookies)
-    page = await browser.get("/ui/sessions")
+    page = await browser.get("/ui/account")
     assert "Firefox, Linux this browser signed in Nov 23, 2026, 10:00" in text_of(page)
     [own] = re.findall('name="end" value="([^"]*)"', page.text)
-    await browser.post("/ui/sessions", data={"end": own})
+    await browser.post("/ui/account", data={"end": own})
     browser.cookies.update(here)
     assert (await browser.get("/ui")).status_code == 303
+
+
+async def test_people_change_their_password(visitor: httpx.AsyncClient, people: People) -> None:
+    await sign_in(visitor, people, Role.VIEWER)
+    wrong = await visitor.post("/ui/account", data={"current": "a wrong guess", "password": "battery staple"})
+    assert "This is not your current password." in text_of(wrong)
+    assert "battery staple" not in wrong.text
+    form = {"current": PASSWORD, "password": "battery staple"}
+    changed = await visitor.post("/ui/account", data=form, follow_redirects=True)
+    assert "Your password has been changed" in text_of(changed)
+    assert await people.check_password(ANA, "battery staple")
+
+
+async def test_only_wrong_current_passwords_count_as_failed_sign_ins(
+    visitor: httpx.AsyncClient, people: People
+) -> None:
+    await sign_in(visitor, people, Role.VIEWER)
+
+    async def status(current: str, new: str = PASSWORD) -> int:
+        return (await visitor.post("/ui/account", data={"current": current, "password": new})).status_code
+
+    assert (await status(PASSWORD), await status(PASSWORD, "short")) == (303, 200)
+    assert {await status("wrong") for _ in range(limits.FAILED_SIGN_INS)} == {200}
+    assert await status(PASSWORD) == 429
+    assert (await visitor.post("/ui/sign-in", data={"email": ANA, "password": PASSWORD})).status_code == 429
+
+
+async def test_the_holder_of_the_api_key_has_no_password_to_change(browser: httpx.AsyncClient) -> None:
+    page = await browser.post("/ui/account", data={"current": "", "password": PASSWORD})
+    assert "there is none to change" in text_of(page)
+    assert 'type="password"' not in page.text
 
 
 @pytest.mark.parametrize(
@@ -270,7 +301,7 @@ async def test_only_a_trusted_proxy_can_sign_people_in(
 ) -> None:
     await people.invite(ADMIN, ANA, Role.EDITOR)
     with connected_from(visitor, peer):
-        response = await visitor.get("/ui/sessions", headers=headers)
+        response = await visitor.get("/ui/account", headers=headers)
         if name is None:
             assert response.headers["Location"].startswith("/ui/sign-in")
         else:
@@ -289,7 +320,7 @@ async def test_headers_that_a_client_may_have_added_are_ignored(visitor: httpx.A
 
 async def test_a_sign_in_at_the_proxy_replaces_the_session_of_somebody_else(browser: httpx.AsyncClient) -> None:
     with connected_from(browser, "10.0.0.1"):
-        page = await browser.get("/ui/sessions", headers={"Remote-User": "ben", "Remote-Groups": "guests"})
+        page = await browser.get("/ui/account", headers={"Remote-User": "ben", "Remote-Groups": "guests"})
     assert "Where user ben is signed in" in page.text
 
 

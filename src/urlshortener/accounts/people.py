@@ -95,10 +95,7 @@ class People:
         Return the id of the person, or None if the invitation was used before or has expired. Raises InvalidBody if
         the password is too short.
         """
-        if len(password) < MIN_PASSWORD_LENGTH:
-            raise InvalidBody(
-                Message("The password must have at least %(min)s characters.", min=MIN_PASSWORD_LENGTH), "password"
-            )
+        _check_length(password)
         if await self.find_invited(token) is None:
             return None
         password_hash = await hash_password(password)
@@ -112,6 +109,33 @@ class People:
             return id_
 
         return await self._database.write(work)
+
+    async def change_password(self, principal: Principal, current: str, new: str, session_token: str) -> bool:
+        """Replace the principal's password. End their invitations, and their sessions except the one with this token.
+
+        Return False, and change nothing, if `current` is wrong. Raises InvalidBody if the new password is too short.
+        """
+        _check_length(new)
+        old_hash = await self._password_hash(principal)
+        if not await is_correct(current, old_hash):
+            return False
+        new_hash = await hash_password(new)
+        # Do not overwrite a password that was set in the meantime. A repeated transaction may find the new hash.
+        is_unchanged = people.c.email == principal.name, people.c.password_hash.in_((old_hash, new_hash))
+        change = update(people).where(*is_unchanged).values(password_hash=new_hash).returning(people.c.id)
+        others = delete(sessions).where(sessions.c.digest != digest_of(session_token))
+
+        async def work(connection: AsyncConnection) -> bool:
+            id_ = (await connection.execute(change)).scalar_one_or_none()
+            if id_ is not None:
+                await connection.execute(others.where(sessions.c.person_id == id_))
+            return id_ is not None
+
+        return await self._database.write(work)
+
+    async def has_password(self, principal: Principal) -> bool:
+        """Whether the principal is a person who has set a password."""
+        return await self._password_hash(principal) is not None
 
     async def check_password(self, email: str, password: str) -> UUID | None:
         """Return the id of the person with this e-mail address and password, or None.
@@ -184,6 +208,10 @@ class People:
 
         await self._database.write(work)
 
+    async def _password_hash(self, principal: Principal) -> str | None:
+        statement = select(people.c.password_hash).where(people.c.email == principal.name)
+        return await self._database.read(lambda connection: connection.scalar(statement))
+
     def _is_invitation(self, token: str) -> tuple[ColumnElement[bool], ...]:
         return sessions.c.digest == digest_of(token), _IS_UNUSED, sessions.c.expires_at > self._now()
 
@@ -195,6 +223,13 @@ async def _read_members(connection: AsyncConnection, *conditions: ColumnElement[
     columns = (people.c.id, people.c.email, memberships.c.role, people.c.password_hash.is_not(None))
     statement = select(*columns).select_from(_MEMBERS).where(*conditions).order_by(people.c.email)
     return [Person(*row) for row in await connection.execute(statement)]
+
+
+def _check_length(password: str) -> None:
+    if len(password) < MIN_PASSWORD_LENGTH:
+        raise InvalidBody(
+            Message("The password must have at least %(min)s characters.", min=MIN_PASSWORD_LENGTH), "password"
+        )
 
 
 def _require_admin(principal: Principal) -> None:

@@ -16,6 +16,7 @@ from urlshortener.links.service import LinkService
 from urlshortener.principal import Role
 from urlshortener.web.auth import ApiKeyAuth
 from urlshortener.web.dashboard import (
+    ACCOUNT,
     ALL_CLICKS,
     DOWNLOAD,
     HEALTH,
@@ -26,9 +27,9 @@ from urlshortener.web.dashboard import (
     LIVE,
     PEOPLE,
     QR_CODES,
-    SESSIONS,
     TAGS,
 )
+from urlshortener.web.dashboard.account import AccountPage
 from urlshortener.web.dashboard.changes import ChangePages
 from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.group_pages import GroupPages
@@ -41,7 +42,6 @@ from urlshortener.web.dashboard.live_page import LivePage
 from urlshortener.web.dashboard.people import PeoplePages
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.render import static_route, with_compression
-from urlshortener.web.dashboard.session_pages import SessionPages
 from urlshortener.web.dashboard.sign_in import SignIn
 from urlshortener.web.public_url import PublicUrl
 
@@ -72,7 +72,7 @@ def dashboard_routes(
     people_pages = PeoplePages(people, public_url)
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url)
     live = LivePage(analytics, explainer, systems, now)
-    own_sessions = SessionPages(sessions, sign_in)
+    account = AccountPage(people, sessions, sign_in)
     routes = [
         language_route(sign_in),
         *sign_in.routes(),
@@ -92,8 +92,8 @@ def dashboard_routes(
         sign_in.protect(PEOPLE, people_pages.show, role=Role.ADMIN),
         sign_in.protect(PEOPLE, people_pages.submit, "POST", Role.ADMIN),
         sign_in.protect(HEALTH, HealthPage(examine).show, role=Role.ADMIN),
-        sign_in.protect(SESSIONS, own_sessions.show),
-        sign_in.protect(SESSIONS, own_sessions.end, "POST"),
+        sign_in.protect(ACCOUNT, account.show),
+        sign_in.protect(ACCOUNT, account.submit, "POST"),
         sign_in.protect(IMPORT, imports.show_form, role=Role.EDITOR),
         sign_in.protect(IMPORT, imports.submit, "POST", Role.EDITOR),
         sign_in.protect(IMPORT_RESULT, imports.show_links, role=Role.EDITOR),

@@ -30,7 +30,7 @@ INVITATION = "/ui/invitation"
 
 # Without spaces, control characters and backslashes.
 _OWN_PAGE = re.compile(
-    r"/ui(/links/|/tags/|/clicks|/import|/keys|/people|/sessions|/live|/health|/qr-codes|\?)[!-\[\]-~]{0,2000}"
+    r"/ui(/links/|/tags|/clicks|/import|/keys|/people|/account|/live|/health|/qr-codes|\?)[!-\[\]-~]{0,2000}"
 )
 _INVALID_INVITATION = Message("This invitation was used before or has expired. Ask for a new one.")
 _NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the API key.")
