@@ -63,6 +63,9 @@ class SqlLinkLists:
         return LinkPage(found, PageCursor(rows[limit - 1][-1], unique))
 
     async def _list(self, query: ListQuery) -> Rows:
+        if query.filter.selection.short_text and query.sort in (CLICKS, LAST_CLICK):
+            # At most MAX_SCANNED_LINKS links can match. They are new, so they are rarely among the most clicked ones.
+            return await self._read(sorting_statement(query, query.filter.all(), is_rare=True))
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
             return await self._search(query)

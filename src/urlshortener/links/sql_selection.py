@@ -56,7 +56,11 @@ class FilterConditions:
 
     @property
     def terms(self) -> frozenset[Term]:
-        """The terms that the filter has."""
+        """The terms that may be looked up. With a short text, there are none: checking its few links is faster."""
+        return frozenset() if self.selection.short_text else self._given_terms
+
+    @property
+    def _given_terms(self) -> frozenset[Term]:
         values = self.selection.text or None, self.selection.tag, self.selection.domain
         return frozenset(term for term, value in zip(_TERMS, values, strict=True) if value is not None)
 
@@ -174,7 +178,7 @@ class FilterConditions:
         return conditions
 
     def _fields(self) -> Conditions:
-        """Return the conditions for everything except the terms, the dates and the state."""
+        """Return the conditions for everything except `terms`, the dates and the state."""
         selection = self.selection
         conditions = [IS_RESTORABLE if selection.state == DELETED else IS_NOT_DELETED, *self._space()]
         if selection.created_by is not None:
@@ -183,6 +187,7 @@ class FilterConditions:
             conditions.append(links.c.target == selection.target)
         if selection.short_text:
             conditions.append(without_index(_has_text(self.database.search, selection.short_text)))
+            conditions.extend(map(self._check, sorted(self._given_terms)))
         if selection.codes is not None:
             conditions.append(self.database.any_of(links.c.code, list(filter(is_link_key, selection.codes))))
         return conditions
