@@ -213,7 +213,10 @@ def _pages(count: int) -> Mapping[str, str]:
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
         "clicks of a tag": f"/ui/tags/{_TAG}",
         "clicks of all links": "/ui/clicks",
-        **{name: f"/ui/{name}" for name in ("people", "keys", "import", "live", "health", "qr-codes")},
+        **{
+            name: f"/ui/{name}"
+            for name in ("tags", "account", "people", "keys", "import", "live", "health", "qr-codes")
+        },
     }
 
 

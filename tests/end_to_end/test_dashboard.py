@@ -374,9 +374,16 @@ def test_an_invited_admin_invites_a_colleague(chromium: Browser, system: System)
         expect(other.get_by_role("heading", name="Links")).to_be_visible()
         expect(other.get_by_label("Shorten a link")).to_be_hidden()
 
+        other.get_by_role("link", name="Account").click()
+        other.get_by_label("Current password").fill("battery staple")
+        other.get_by_label("New password").fill("a better password")
+        _check(other)
+        other.keyboard.press("Enter")
+        expect(other.get_by_text("Your password has been changed")).to_be_visible()
+
         other.get_by_role("button", name="Sign out").click()
         other.get_by_label("E-mail address").fill("ben@example.org")
-        other.get_by_label("Password").fill("battery staple")
+        other.get_by_label("Password").fill("a better password")
         other.keyboard.press("Enter")
         expect(other.get_by_role("heading", name="Links")).to_be_visible()
         page.get_by_role("button", name="Remove ben@example.org").click()
@@ -417,6 +424,7 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
             f"/ui/links/{code}?{view}",
             *people_pages,
             "/ui/live",
+            "/ui/tags?from=a",
         ):
             page.goto(pages_of(system) + path)
             for summary in page.locator(".settings summary").all():

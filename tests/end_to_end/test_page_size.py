@@ -17,6 +17,7 @@ MAX_BYTES = 60_000
 PAGES = (
     "",
     "/links/link-0?period=30d&why=1",
+    "/tags",
     "/tags/sale",
     "/clicks",
     "/qr-codes",
@@ -26,7 +27,7 @@ PAGES = (
     "/people",
     "/keys",
     "/health",
-    "/sessions",
+    "/account",
     "/sign-in",
 )
 

@@ -198,6 +198,9 @@ class FakeLinkRepository:
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         raise NotImplementedError
 
+    async def tag_names(self, first: str, limit: int, *, space: str = "") -> Sequence[str]:
+        raise NotImplementedError
+
     async def created_tags(self, *, space: str = "") -> Sequence[str]:
         raise NotImplementedError
 

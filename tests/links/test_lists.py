@@ -43,6 +43,7 @@ _FILTERS: Sequence[tuple[LinkFilter, Callable[[Link], bool]]] = (
     ),
     (LinkFilter(short_text="夏"), lambda link: link.title == _TITLES[4]),
     (LinkFilter(short_text="öß", tag="often"), lambda link: link.title == _TITLES[2] and "often" in link.tags),
+    (LinkFilter(short_text="EX", tag="often"), lambda link: "often" in link.tags),
     (LinkFilter(short_text="EX", state="deleted"), lambda link: True),
     (LinkFilter(state="disabled"), lambda link: not link.enabled),
     (LinkFilter(created_before=later(9)), lambda link: link.created_at < later(9)),

@@ -1,4 +1,4 @@
-from urlshortener.web.dashboard.chart import bars, line, round_up
+from urlshortener.web.dashboard.chart import bars, labelled_bars, line, round_up
 
 
 def test_the_height_of_a_bar_is_proportional_to_its_count() -> None:
@@ -22,3 +22,12 @@ def test_nothing_is_drawn_without_clicks() -> None:
 def test_a_line_has_a_point_for_each_count() -> None:
     assert line([1, 0, 2], 2) == "M0.5 50L1.5 100L2.5 0"
     assert line([0, 0], 2) == ""
+
+
+def test_labels_are_below_the_middles_of_evenly_spaced_bars() -> None:
+    assert labelled_bars(2) == {0: 25, 1: 75}
+    assert list(labelled_bars(7)) == list(range(7))
+    assert list(labelled_bars(30)) == [2, 7, 12, 17, 22, 27]
+    for count in range(2, 101):
+        percents = labelled_bars(count).values()
+        assert 2 <= len(percents) <= 7 and min(percents) > 3 and max(percents) < 97

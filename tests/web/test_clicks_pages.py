@@ -1,6 +1,7 @@
 """The clicks on all links and on the links with a tag, and the refreshes of open pages."""
 
 import asyncio
+import html
 import re
 from datetime import date, timedelta
 
@@ -14,7 +15,7 @@ from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
-from urlshortener.web.dashboard import clicks
+from urlshortener.web.dashboard import clicks, group_pages
 
 REFRESH = {"HX-Request": "true"}
 
@@ -40,6 +41,66 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
     assert (today["Clicks by people"], today["Previous period"]) == ("3", "3")
     assert (await campaign.get("/ui/tags/unknown")).status_code == 404
+
+
+def follow(page: httpx.Response, text: str) -> str:
+    """Return the URL of the only link with this text."""
+    [url] = re.findall(f'<a [^>]*href="([^"]+)"[^>]*>{text}</a>', page.text)
+    return html.unescape(str(url))
+
+
+async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: httpx.AsyncClient) -> None:
+    tag_page = await campaign.get(follow(await campaign.get("/ui/tags"), "spring sale"))
+    assert figures(tag_page)["Clicks by people"] == "27"
+    renaming = await campaign.get(follow(tag_page, "Rename or delete this tag"))
+    assert re.search('<details class="rename" open>.*value="spring sale"', renaming.text, re.DOTALL)
+
+
+async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    def names(page: httpx.Response) -> list[str]:
+        return [html.unescape(name) for name in re.findall('<li><a href="/ui/tags/[^"]+">([^<]+)', page.text)]
+
+    assert "No link has a tag yet." in text_of(await browser.get("/ui/tags"))
+    monkeypatch.setattr(group_pages, "_TAGS_ON_A_PAGE", 2)
+    await shorten(browser, "https://example.com/", tags="a, b, c&d #1, 福袋")
+    first = await browser.get("/ui/tags")
+    second = await browser.get(follow(first, "More tags"))
+    assert (names(first), names(second)) == (["a", "b"], ["c&d #1", "福袋"])
+    assert "More tags" not in second.text
+    assert names(await browser.get("/ui/tags?from=+B")) == ["b", "c&d #1"]
+    assert "There are no tags from “龍” onwards." in text_of(await browser.get("/ui/tags?from=龍"))
+    assert (await browser.get("/ui/tags?from=%00")).status_code == 422
+
+
+async def test_a_filtered_page_shows_no_tables_that_the_filter_does_not_apply_to(campaign: httpx.AsyncClient) -> None:
+    filtered = await campaign.get("/ui/clicks?source=direct")
+    assert re.findall("<caption>([^<]+)", filtered.text) == ["Source"]
+    unfiltered = await campaign.get(follow(filtered, "Remove the filter to see all tables."))
+    assert {"Most clicked links", "Source", "Country"} <= set(re.findall("<caption>([^<]+)", unfiltered.text))
+
+
+async def test_calendar_periods_are_offered_as_dates(campaign: httpx.AsyncClient) -> None:
+    page = await campaign.get("/ui/clicks?source=direct")
+    assert follow(page, "Last week") == "/ui/clicks?from=2026-11-16&to=2026-11-22&source=direct"
+    expected = {"Yesterday": "6", "Last week": "42", "This month": "54", "Last month": "0"}
+    pages = {label: await campaign.get(follow(page, label)) for label in expected}
+    assert {label: figures(each)["Clicks by people"] for label, each in pages.items()} == expected
+
+
+def test_calendar_periods_cross_the_new_year_and_leave_out_deleted_days() -> None:
+    today = date(2027, 1, 3)  # a Sunday
+    periods = clicks.calendar_periods(date(2026, 12, 1), today)
+    assert periods["Last week"] == (date(2026, 12, 21), date(2026, 12, 27))
+    assert periods["Last month"] == (date(2026, 12, 1), date(2026, 12, 31))
+    assert list(clicks.calendar_periods(date(2027, 1, 1), today)) == ["Yesterday", "This month"]
+
+
+async def test_links_and_clicks_can_be_exported_from_the_import_page(campaign: httpx.AsyncClient) -> None:
+    page = await campaign.get("/ui/import")
+    links = await campaign.get(follow(page, "Download all links as CSV"))
+    assert sorted(row.partition(",")[0] for row in links.text.splitlines()[1:]) == ["cat", "dog", "fox"]
+    days = await campaign.get(follow(page, "Download 12 months of clicks as CSV"))
+    assert sum(int(row.split(",")[1]) for row in days.text.splitlines()[1:]) == 54
 
 
 async def test_hours_are_shown_in_the_time_zone_of_the_reader(campaign: httpx.AsyncClient) -> None:
@@ -121,7 +182,8 @@ async def test_a_page_says_if_a_tag_has_too_many_links(
     assert "Only the" not in text_of(await campaign.get("/ui/tags/spring%20sale"))
     monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
     response = await campaign.get("/ui/tags/spring%20sale")
-    assert "More than 1 links Only the 1 links with the most clicks are included" in text_of(response)
+    assert "More than 1 links" in text_of(response)
+    assert "Only the 1 links with the most clicks are included" in text_of(response)
     assert figures(response)["Clicks by people"] == "18"
 
 

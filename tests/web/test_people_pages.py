@@ -175,6 +175,7 @@ REQUESTS = [
     ("GET", "/ui", Role.VIEWER),
     ("GET", "/ui/links.csv", Role.VIEWER),
     ("GET", "/ui/clicks", Role.VIEWER),
+    ("GET", "/ui/tags", Role.VIEWER),
     ("GET", "/ui/live", Role.VIEWER),
     ("GET", "/ui/account", Role.VIEWER),
     ("POST", "/ui/account", Role.VIEWER),

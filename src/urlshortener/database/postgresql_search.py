@@ -8,6 +8,7 @@ index cannot return links in an order, but it can return only the matches in the
 import math
 from collections.abc import Iterator, Sequence
 from datetime import datetime
+from typing import Any
 
 from sqlalchemy import (
     BigInteger,
@@ -48,6 +49,8 @@ class PostgresqlSearch:
     """Implements LinkSearch (search.py)."""
 
     finds_newest_texts = False
+    tags = _TAGS
+    link_reference: ColumnElement[Any] = links.c.id
 
     def contains(self, text: str) -> ColumnElement[bool]:
         if not has_only_ascii_case(text):

@@ -3,9 +3,9 @@
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Protocol
+from typing import Any, Protocol
 
-from sqlalchemy import ColumnElement
+from sqlalchemy import ColumnElement, TableClause
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +26,12 @@ class LinkSearch(Hashable, Protocol):
 
     finds_newest_texts: bool
     """Whether `look_up_texts` uses the limit `newest`. If not, it uses `since` and `until`."""
+
+    tags: TableClause
+    """The index of tags. It has a row for each `tag` of each `link`, including deleted links."""
+
+    link_reference: ColumnElement[Any]
+    """The column of `links` that `tags.c.link` refers to."""
 
     def contains(self, text: str) -> ColumnElement[bool]:
         """Return the condition that a link contains a text. It checks each link, and uses no index.

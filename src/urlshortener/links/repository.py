@@ -152,6 +152,13 @@ class LinkRepository(Protocol):
         """Return at most `limit` tags that links have, the most used tags first."""
         ...
 
+    async def tag_names(self, first: str, limit: int, *, space: str = "") -> Sequence[str]:
+        """Return at most `limit` tags that links have, sorted by code points. Names before `first` are left out.
+
+        Unlike `tags`, this is fast even if many links have a tag, unless most of them are deleted or in other spaces.
+        """
+        ...
+
     async def created_tags(self, *, space: str = "") -> Sequence[str]:
         """Return the tags that were stored with `create_tag`, sorted by name."""
         ...

@@ -1,12 +1,30 @@
-"""SQL statements for tags that were created explicitly, and so exist even if no link has them."""
+"""SQL statements for the names of tags. A tag that was created explicitly exists even if no link has it."""
 
 from collections.abc import Sequence
 
-from sqlalchemy import delete, select
+from sqlalchemy import Select, Text, delete, func, literal, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.database.base import Database
-from urlshortener.database.schema import created_tags
+from urlshortener.database.schema import created_tags, links
+from urlshortener.links.sql_selection import IS_NOT_DELETED
+
+
+def tag_names_statement(database: Database, first: str, limit: int, space: str) -> Select[str]:
+    """Return a statement that selects the tags of links in a space, beginning with the name `first`.
+
+    It skips from one name in the index to the next, and usually reads only one link of each tag. The subqueries are
+    scalar, because a database could turn EXISTS into a join that reads all links.
+    """
+    tags = database.search.tags
+    name = func.min(tags.c.tag, type_=Text)
+    names = select(name.label("name")).where(tags.c.tag >= first).cte("names", recursive=True)
+    following = select(name).where(tags.c.tag > names.c.name).scalar_subquery()
+    names = names.union_all(select(following).where(names.c.name.is_not(None)))
+    link = select(IS_NOT_DELETED & (links.c.space == space)).where(database.search.link_reference == tags.c.link)
+    is_visible = link.correlate(tags).scalar_subquery()
+    is_used = select(literal(1)).where(tags.c.tag == names.c.name, is_visible).limit(1).scalar_subquery()
+    return select(names.c.name).where(is_used.is_not(None)).limit(limit)
 
 
 async def read_tags(connection: AsyncConnection, space: str) -> Sequence[str]:

@@ -1,12 +1,12 @@
 """Draws bar charts as SVG."""
 
-from collections.abc import Sequence
+import math
+from collections.abc import Mapping, Sequence
 
 HEIGHT = 100
 _GAP = 0.15  # between two bars, relative to their distance
 _MIN_HEIGHT = 2  # so that one click is visible beside a thousand
-
-
+_MAX_LABELS = 7
 _ROUND = (2, 4, 6, 8, 10, 12, 16, 20, 30, 40, 50, 60, 80, 100)  # all are even
 
 
@@ -37,3 +37,12 @@ def line(counts: Sequence[int], highest: int) -> str:
         return ""
     heights = (round(HEIGHT - HEIGHT * count / highest, 1) for count in counts)
     return "M" + "L".join(f"{position + 0.5} {height:g}" for position, height in enumerate(heights))
+
+
+def labelled_bars(count: int) -> Mapping[int, float]:
+    """Choose evenly spaced bars to label. Map their positions to their middles, in percent of the chart's width.
+
+    If bars are narrow, those at the edges are not chosen, because their labels would not fit.
+    """
+    step = math.ceil(count / _MAX_LABELS)
+    return {bar: round(100 * (bar + 0.5) / count, 1) for bar in range(step // 2, count - (step - 1) // 2, step)}

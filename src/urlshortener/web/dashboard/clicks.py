@@ -63,6 +63,18 @@ def _days_of(name: str, today: date) -> tuple[date, int]:
     return today - (days - 1) * _DAY, days
 
 
+def calendar_periods(oldest: date, today: date) -> Mapping[str, tuple[date, date]]:
+    """Return the first and the last day of common reporting periods, by label. None of them begins before `oldest`."""
+    monday, first_of_month = today - today.weekday() * _DAY, today.replace(day=1)
+    periods = {
+        Message("Yesterday"): (today - _DAY, today - _DAY),
+        Message("Last week"): (monday - 7 * _DAY, monday - _DAY),
+        Message("This month"): (first_of_month, today),
+        Message("Last month"): ((first_of_month - _DAY).replace(day=1), first_of_month - _DAY),
+    }
+    return {label: days for label, days in periods.items() if days[0] >= oldest}
+
+
 @dataclass(frozen=True, slots=True)
 class View:
     """What a page shows. It is encoded in the URL, so that a view can be shared."""
@@ -153,6 +165,10 @@ class Clicks:
     @property
     def bars(self) -> str:
         return chart.bars([count for _, count in self.graph.buckets], self.scale)
+
+    @property
+    def axis(self) -> Mapping[int, float]:
+        return chart.labelled_bars(len(self.graph.buckets))
 
     @property
     def previous_line(self) -> str:

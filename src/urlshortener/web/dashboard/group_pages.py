@@ -1,4 +1,4 @@
-"""The pages with the clicks on all links, and on the links with a tag."""
+"""The pages with the clicks on all links and on the links with a tag, and the list of tags."""
 
 import asyncio
 from collections.abc import Sequence
@@ -12,15 +12,16 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.links.link import Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.tags import normalise_tag
+from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ALL_CLICKS
 from urlshortener.web.dashboard.clicks import PERIODS, Clicks, ClicksReader, View
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
-from urlshortener.web.dashboard.list_view import ListView, common_tags
+from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
+_TAGS_ON_A_PAGE = 48  # fills two, three or four columns
 
 
 class GroupPages:
@@ -35,6 +36,15 @@ class GroupPages:
         """Show the clicks on all links."""
         return await self._show(request, principal, View.read(ALL_CLICKS, request.query_params, _DEFAULT_PERIOD), None)
 
+    async def show_tags(self, request: Request, principal: Principal) -> Response:
+        """Show the names of the tags, beginning at the query parameter `from`."""
+        first = request.query_params.get("from", "").strip()
+        names = await self._links.tag_names(principal, first, _TAGS_ON_A_PAGE + 1)
+        next_name = names[_TAGS_ON_A_PAGE] if len(names) > _TAGS_ON_A_PAGE else ""
+        return await render(
+            "tags.html", names=names[:_TAGS_ON_A_PAGE], first=first, next_name=next_name, max_length=MAX_TAG_LENGTH
+        )
+
     async def show_tag(self, request: Request, principal: Principal) -> Response:
         """Show the clicks on the links with a tag."""
         group = await self._analytics.find_group(normalise_tag(request.path_params["tag"], "tag"))
@@ -48,8 +58,7 @@ class GroupPages:
         if content := request.query_params.get("csv"):
             return await self._clicks.download(view, subject, group.tag if group else "all", content, zone)
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
-        top_links = await self._find_top_links(principal, clicks)
-        titles = {link.code: link.title for link in top_links}
+        titles = {link.code: link.title for link in await self._find_top_links(principal, clicks)}
         part = await render_clicks(view, clicks, explanation, zone, titles=titles)
         if is_partial(request):
             return refresh(request, part)
@@ -60,7 +69,6 @@ class GroupPages:
             periods=self._clicks.group_periods() if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None),
             group=group,
-            tags=common_tags(top_links),
             all_links=ListView(),
         )
 

@@ -24,6 +24,7 @@ from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
 from urlshortener.web.dashboard import HOME, IMPORT_RESULT, QR_CODES, TAGS
+from urlshortener.web.dashboard.clicks import calendar_periods
 from urlshortener.web.dashboard.labels import DIMENSION_NAMES, ROLE_NAMES, readable_url, value_name
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
@@ -202,6 +203,7 @@ _TEMPLATES.globals |= {
     "link_url": link_url,
     "tag_url": tag_url,
     "count_links": count_links,
+    "calendar_periods": calendar_periods,
     "readable_url": readable_url,
     "is_loopback": is_loopback,
     "languages": LANGUAGES,

@@ -81,6 +81,7 @@ def dashboard_routes(
         sign_in.protect("/ui/links/{code:path}", pages.show),
         sign_in.protect("/ui/links/{code:path}", pages.update, "POST", Role.EDITOR),
         sign_in.protect(ALL_CLICKS, groups.show_all),
+        sign_in.protect(TAGS, groups.show_tags),
         sign_in.protect(TAGS + "/{tag:path}", groups.show_tag),
         sign_in.protect(DOWNLOAD, pages.download),
         sign_in.protect(QR_CODES, pages.show_qr_codes),
