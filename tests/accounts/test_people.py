@@ -2,7 +2,7 @@
 
 import asyncio
 from typing import Any
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import pytest
 from sqlalchemy import insert, select
@@ -32,24 +32,29 @@ def sessions(database: Database, clock: Clock) -> Sessions:
     return Sessions(database, "the-api-key", clock)
 
 
+async def person_with(people: People, email: str, password: str) -> UUID | None:
+    verified = await people.check_password(email, password)
+    return verified.person_id if verified else None
+
+
 async def test_an_invitation_sets_a_password_once(people: People) -> None:
     token = await people.invite(ADMIN, " Ana@Example.org ", Role.EDITOR)
     assert await people.check_password("ana@example.org", "") is None
     assert await people.find_invited(token) == "ana@example.org"
     id_ = await people.accept(token, PASSWORD)
     assert id_ is not None
-    assert await people.check_password("ANA@example.org", PASSWORD) == id_
+    assert await person_with(people, "ANA@example.org", PASSWORD) == id_
     assert await people.check_password("ana@example.org", PASSWORD + "x") is None
     assert await people.find_invited(token) is None
     assert await people.accept(token, "another password") is None
-    assert await people.check_password("ana@example.org", PASSWORD) == id_
+    assert await person_with(people, "ana@example.org", PASSWORD) == id_
 
 
 async def test_concurrent_uses_of_an_invitation_set_one_password(people: People) -> None:
     token = await people.invite(ADMIN, "ana@example.org")
     tried = [f"{PASSWORD} {number}" for number in range(3)]
     accepted = await asyncio.gather(*(people.accept(token, password) for password in tried))
-    valid = [await people.check_password("ana@example.org", password) for password in tried]
+    valid = [await person_with(people, "ana@example.org", password) for password in tried]
     assert [id_ for id_ in accepted if id_] == [id_ for id_ in valid if id_]
     assert accepted == valid
 
@@ -68,41 +73,58 @@ async def test_a_short_password_does_not_use_up_the_invitation(people: People) -
     assert await people.accept(token, PASSWORD)
 
 
-async def test_changing_a_password_ends_other_sessions_and_invitations(people: People, sessions: Sessions) -> None:
+async def test_changing_a_password_ends_the_sessions_and_invitations_of_the_person(
+    people: People, sessions: Sessions
+) -> None:
     ana = await people.accept(await people.invite(ADMIN, ANA.name), PASSWORD)
     ben = await people.accept(await people.invite(ADMIN, "ben@example.org"), PASSWORD)
     tokens = [await sessions.start(person) for person in (ana, ana, ben, None)]
     invitation = await people.invite(ADMIN, ANA.name)
-    assert await people.change_password(ANA, PASSWORD, "battery staple", tokens[0])
-    assert [bool(await sessions.find(token)) for token in tokens] == [True, False, True, True]
+    assert await people.change_password(ANA, PASSWORD, "battery staple")
+    assert [bool(await sessions.find(token)) for token in tokens] == [False, False, True, True]
     assert await people.find_invited(invitation) is None
     assert await people.check_password(ANA.name, PASSWORD) is None
-    assert await people.check_password(ANA.name, "battery staple") == ana
-    assert await people.check_password("ben@example.org", PASSWORD) == ben
+    assert await person_with(people, ANA.name, "battery staple") == ana
+    assert await person_with(people, "ben@example.org", PASSWORD) == ben
 
 
 async def test_a_refused_password_changes_nothing(people: People, sessions: Sessions) -> None:
     ana = await people.accept(await people.invite(ADMIN, ANA.name), PASSWORD)
     other_session = await sessions.start(ana)
-    assert not await people.change_password(ANA, "a wrong guess", "battery staple", "")
+    assert not await people.change_password(ANA, "a wrong guess", "battery staple")
     with pytest.raises(InvalidBody):
-        await people.change_password(ANA, PASSWORD, "short", "")
-    assert await people.check_password(ANA.name, PASSWORD) == ana
+        await people.change_password(ANA, PASSWORD, "short")
+    assert await person_with(people, ANA.name, PASSWORD) == ana
     assert await sessions.find(other_session) == ANA
 
 
 async def test_a_first_password_needs_an_invitation(people: People) -> None:
     await people.invite(ADMIN, ANA.name)
-    assert not await people.change_password(ANA, "", PASSWORD, "")
+    assert not await people.change_password(ANA, "", PASSWORD)
     assert not await people.has_password(ANA)
 
 
 async def test_only_one_of_several_concurrent_changes_of_a_password_succeeds(people: People) -> None:
     await people.accept(await people.invite(ADMIN, ANA.name), PASSWORD)
     tried = [f"battery staple {number}" for number in range(3)]
-    succeeded = await asyncio.gather(*(people.change_password(ANA, PASSWORD, new, "") for new in tried))
-    assert succeeded == [bool(await people.check_password(ANA.name, new)) for new in tried]
-    assert succeeded.count(True) == 1
+    changed = await asyncio.gather(*(people.change_password(ANA, PASSWORD, new) for new in tried))
+    assert changed == [await person_with(people, ANA.name, new) for new in tried]
+    assert changed.count(None) == 2
+
+
+@pytest.mark.parametrize("by_invitation", [True, False])
+async def test_a_sign_in_fails_if_the_password_is_changed_meanwhile(
+    people: People, sessions: Sessions, by_invitation: bool
+) -> None:
+    await people.accept(await people.invite(ADMIN, ANA.name), PASSWORD)
+    verified = await people.check_password(ANA.name, PASSWORD)
+    assert verified and await sessions.start_with_password(verified)
+    if by_invitation:
+        await people.accept(await people.invite(ADMIN, ANA.name), "battery staple")
+    else:
+        await people.change_password(ANA, PASSWORD, "battery staple")
+    assert await sessions.start_with_password(verified) is None
+    assert await sessions.list(ANA, "") == []
 
 
 async def test_an_invitation_is_neither_a_session_nor_a_sign_in_link(people: People, sessions: Sessions) -> None:
@@ -184,7 +206,7 @@ async def test_members_of_other_spaces_cannot_use_the_pages(
     assert await sessions.find(await sessions.start(id_)) is None
     await people.remove(ADMIN, id_)  # has no effect, because Ana is not a member
     await people.invite(ADMIN, "ana@example.org")
-    assert await people.check_password("ana@example.org", PASSWORD) == id_
+    assert await person_with(people, "ana@example.org", PASSWORD) == id_
 
 
 async def test_only_admins_manage_people(people: People) -> None:

@@ -65,7 +65,7 @@ def test_unsaved_settings_are_kept_when_the_period_changes(chromium: Browser, sy
         for field in page.locator(".dates input").all():
             field.fill(field.get_attribute("max") or "")
         page.get_by_role("button", name="Show", exact=True).click()
-        expect(page.locator(".periods [aria-current]")).to_have_count(0)
+        expect(page.locator("nav.periods > [aria-current]")).to_have_count(0)
         expect(page.get_by_label("Leads to")).to_have_value(change["url"])
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Not saved yet disabled")

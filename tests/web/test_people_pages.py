@@ -258,9 +258,13 @@ async def test_people_change_their_password(visitor: httpx.AsyncClient, people: 
     assert "This is not your current password." in text_of(wrong)
     assert "battery staple" not in wrong.text
     form = {"current": PASSWORD, "password": "battery staple"}
+    copied_cookies = dict(visitor.cookies)
     changed = await visitor.post("/ui/account", data=form, follow_redirects=True)
     assert "Your password has been changed" in text_of(changed)
     assert await people.check_password(ANA, "battery staple")
+    visitor.cookies.clear()
+    visitor.cookies.update(copied_cookies)
+    assert (await visitor.get("/ui")).status_code == 303
 
 
 async def test_only_wrong_current_passwords_count_as_failed_sign_ins(

@@ -10,7 +10,7 @@ from sqlalchemy import ColumnElement, and_, delete, exists, insert, select, upda
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.accounts.passwords import hash_password, is_correct
-from urlshortener.accounts.sessions import digest_of, new_token
+from urlshortener.accounts.sessions import VerifiedPassword, digest_of, new_token
 from urlshortener.database.base import Database
 from urlshortener.database.schema import memberships, people, sessions
 from urlshortener.errors import Forbidden, InvalidBody, NotFound
@@ -110,26 +110,25 @@ class People:
 
         return await self._database.write(work)
 
-    async def change_password(self, principal: Principal, current: str, new: str, session_token: str) -> bool:
-        """Replace the principal's password. End their invitations, and their sessions except the one with this token.
+    async def change_password(self, principal: Principal, current: str, new: str) -> UUID | None:
+        """Replace the principal's password, and end all their sessions and invitations.
 
-        Return False, and change nothing, if `current` is wrong. Raises InvalidBody if the new password is too short.
+        Return the id of the person, or None if `current` is wrong. Raises InvalidBody if the new password is too short.
         """
         _check_length(new)
         old_hash = await self._password_hash(principal)
         if not await is_correct(current, old_hash):
-            return False
+            return None
         new_hash = await hash_password(new)
         # Do not overwrite a password that was set in the meantime. A repeated transaction may find the new hash.
         is_unchanged = people.c.email == principal.name, people.c.password_hash.in_((old_hash, new_hash))
         change = update(people).where(*is_unchanged).values(password_hash=new_hash).returning(people.c.id)
-        others = delete(sessions).where(sessions.c.digest != digest_of(session_token))
 
-        async def work(connection: AsyncConnection) -> bool:
-            id_ = (await connection.execute(change)).scalar_one_or_none()
+        async def work(connection: AsyncConnection) -> UUID | None:
+            id_: UUID | None = (await connection.execute(change)).scalar_one_or_none()
             if id_ is not None:
-                await connection.execute(others.where(sessions.c.person_id == id_))
-            return id_ is not None
+                await connection.execute(delete(sessions).where(sessions.c.person_id == id_))
+            return id_
 
         return await self._database.write(work)
 
@@ -137,8 +136,8 @@ class People:
         """Whether the principal is a person who has set a password."""
         return await self._password_hash(principal) is not None
 
-    async def check_password(self, email: str, password: str) -> UUID | None:
-        """Return the id of the person with this e-mail address and password, or None.
+    async def check_password(self, email: str, password: str) -> VerifiedPassword | None:
+        """Return the argument for `Sessions.start_with_password`, or None if the address or the password is wrong.
 
         It takes the same time whether the person does not exist or the password is wrong. Raises Forbidden if the
         person is not a member of the first space, because the pages show no other.
@@ -151,13 +150,13 @@ class People:
             return (None, None, None) if row is None else (row.id, row.password_hash, row.role)
 
         id_, password_hash, role = await self._database.read(read)
-        if not await is_correct(password, password_hash):
+        if not await is_correct(password, password_hash) or id_ is None or password_hash is None:
             return None
         if role is None:
             raise Forbidden(
                 Message("You are not a member of the space that these pages show. Ask an admin to invite you.")
             )
-        return id_
+        return VerifiedPassword(id_, password_hash)
 
     async def has_passwords(self) -> bool:
         """Whether anybody has set a password. In a new installation, nobody has."""

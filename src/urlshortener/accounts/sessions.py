@@ -7,7 +7,7 @@ import hashlib
 import hmac
 import secrets
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
@@ -48,6 +48,14 @@ class Session:
     is_current: bool
 
 
+@dataclass(frozen=True, slots=True)
+class VerifiedPassword:
+    """The hash of a password that a person has just entered correctly."""
+
+    person_id: UUID
+    password_hash: str = field(repr=False)
+
+
 class Sessions:
     """Starts, finds and ends sessions. The database contains only hashes of the session tokens.
 
@@ -75,6 +83,16 @@ class Sessions:
         started = {"started_at": self._now(), "user_agent": user_agent[:_MAX_USER_AGENT_LENGTH]}
         await self._add(digest, SESSION_LIFETIME, person_id=person_id, **started)
         return token
+
+    async def start_with_password(self, verified: VerifiedPassword, user_agent: str = "") -> str | None:
+        """Like `start`, but return None if the person's password has been changed since it was verified."""
+        token = await self.start(verified.person_id, user_agent)
+        # The lock waits for a change that is in progress. A later change finds the session, and ends it.
+        is_unchanged = people.c.id == verified.person_id, people.c.password_hash == verified.password_hash
+        if await self._write(select(people.c.id).where(*is_unchanged).with_for_update(read=True)):
+            return token
+        await self.end(token)
+        return None
 
     async def start_from_link(self, link: str, user_agent: str = "") -> str | None:
         """Start a session with the token of a sign-in link, and return the token of the session.

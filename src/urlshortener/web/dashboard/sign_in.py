@@ -3,6 +3,7 @@
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from urllib.parse import unquote, urlencode
+from uuid import UUID
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -103,6 +104,10 @@ class SignIn:
         """Return the session token that the browser has sent, or an empty text."""
         return request.cookies.get(self._cookie_name(request), "")
 
+    async def start_session(self, request: Request, person_id: UUID, page: str = HOME) -> Response:
+        """Sign in a person who has just set their password, and redirect to a page."""
+        return self._signed_in(request, await self._sessions.start(person_id, _user_agent(request)), page)
+
     async def _find_principal(self, request: Request) -> Principal | None:
         """Return who makes the request. A sign-in at the proxy takes precedence over an older session."""
         if principal := await self._proxy_auth.find(request):
@@ -159,8 +164,8 @@ class SignIn:
         """Start a session with the API key, or with an e-mail address and a password. Return None if they are wrong."""
         if "key" in form:
             return await self._sessions.start(None, user_agent) if self._auth.is_admin_token(form["key"]) else None
-        person_id = await self._people.check_password(form.get("email", ""), form.get("password", ""))
-        return await self._sessions.start(person_id, user_agent) if person_id else None
+        verified = await self._people.check_password(form.get("email", ""), form.get("password", ""))
+        return await self._sessions.start_with_password(verified, user_agent) if verified else None
 
     async def _show_invitation(self, request: Request) -> Response:
         """Show a form for a new password. The invitation remains valid, because mail scanners open every link."""
@@ -175,7 +180,7 @@ class SignIn:
             return await self._invitation_page(request.path_params["token"], error)
         if person_id is None:
             return await self._form_page(HOME, _INVALID_INVITATION, 410)
-        return self._signed_in(request, await self._sessions.start(person_id, _user_agent(request)))
+        return await self.start_session(request, person_id)
 
     async def _invitation_page(self, token: str, error: InvalidBody | None = None) -> Response:
         email = await self._people.find_invited(token)
