@@ -213,6 +213,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
         "clicks of a tag": f"/ui/tags/{_TAG}",
         "clicks of all links": "/ui/clicks",
+        "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",
         **{
             name: f"/ui/{name}"
             for name in ("tags", "account", "people", "keys", "import", "live", "health", "qr-codes")

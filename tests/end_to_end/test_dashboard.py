@@ -424,7 +424,7 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
             f"/ui/links/{code}?{view}",
             *people_pages,
             "/ui/live",
-            "/ui/tags?from=a",
+            "/ui/tags?start=a",
         ):
             page.goto(pages_of(system) + path)
             for summary in page.locator(".settings summary").all():

@@ -1,4 +1,4 @@
-from urlshortener.web.dashboard.chart import bars, labelled_bars, line, round_up
+from urlshortener.web.dashboard.chart import bars, label_positions, line, round_up
 
 
 def test_the_height_of_a_bar_is_proportional_to_its_count() -> None:
@@ -25,9 +25,9 @@ def test_a_line_has_a_point_for_each_count() -> None:
 
 
 def test_labels_are_below_the_middles_of_evenly_spaced_bars() -> None:
-    assert labelled_bars(2) == {0: 25, 1: 75}
-    assert list(labelled_bars(7)) == list(range(7))
-    assert list(labelled_bars(30)) == [2, 7, 12, 17, 22, 27]
+    assert label_positions(2) == {0: 25, 1: 75}
+    assert list(label_positions(7)) == list(range(7))
+    assert list(label_positions(30)) == [2, 7, 12, 17, 22, 27]
     for count in range(2, 101):
-        percents = labelled_bars(count).values()
+        percents = label_positions(count).values()
         assert 2 <= len(percents) <= 7 and min(percents) > 3 and max(percents) < 97

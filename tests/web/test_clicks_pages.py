@@ -36,7 +36,7 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
     page = await campaign.get("/ui/tags/spring%20sale?period=7d")
     assert "2 links" in text_of(page)
     assert figures(page) == {"Clicks by people": "21", "Previous period": "6", "By bots, not included": "0"}
-    links = re.findall(r'<a href="/ui/links/(\w+)">([^<]*)</a></th><td>(\d+)', page.text)
+    links = re.findall(r'<a href="/ui/links/(\w+)\?period=7d">([^<]*)</a></th><td>(\d+)', page.text)
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
     assert (today["Clicks by people"], today["Previous period"]) == ("3", "3")
@@ -58,7 +58,9 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
 
 async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch) -> None:
     def names(page: httpx.Response) -> list[str]:
-        return [html.unescape(name) for name in re.findall('<li><a href="/ui/tags/[^"]+">([^<]+)', page.text)]
+        return [
+            html.unescape(name) for name in re.findall('<li><a class="tag" href="/ui/tags/[^"]+">([^<]+)', page.text)
+        ]
 
     assert "No link has a tag yet." in text_of(await browser.get("/ui/tags"))
     monkeypatch.setattr(group_pages, "_TAGS_ON_A_PAGE", 2)
@@ -67,16 +69,56 @@ async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatc
     second = await browser.get(follow(first, "More tags"))
     assert (names(first), names(second)) == (["a", "b"], ["c&d #1", "福袋"])
     assert "More tags" not in second.text
-    assert names(await browser.get("/ui/tags?from=+B")) == ["b", "c&d #1"]
-    assert "There are no tags from “龍” onwards." in text_of(await browser.get("/ui/tags?from=龍"))
-    assert (await browser.get("/ui/tags?from=%00")).status_code == 422
+    assert names(await browser.get("/ui/tags?start=+B")) == ["b", "c&d #1"]
+    assert "There are no tags from “龍” onwards." in text_of(await browser.get("/ui/tags?start=龍"))
+    assert names(await browser.get("/ui/tags?start=a,%00%ff")) == ["b", "c&d #1"]
 
 
 async def test_a_filtered_page_shows_no_tables_that_the_filter_does_not_apply_to(campaign: httpx.AsyncClient) -> None:
     filtered = await campaign.get("/ui/clicks?source=direct")
-    assert re.findall("<caption>([^<]+)", filtered.text) == ["Source"]
+    assert re.findall("<caption>([^<]+)", filtered.text) == ["Most clicked links", "Source"]
     unfiltered = await campaign.get(follow(filtered, "Remove the filter to see all tables."))
     assert {"Most clicked links", "Source", "Country"} <= set(re.findall("<caption>([^<]+)", unfiltered.text))
+
+
+@pytest.mark.parametrize(("path", "expected"), [("/ui/clicks", ["cat", "fox"]), ("/ui/tags/spring%20sale", ["cat"])])
+async def test_a_filter_applies_to_the_most_clicked_links(
+    campaign: httpx.AsyncClient,
+    stats: SqliteAnalytics,
+    archive: DayArchive,
+    clock: Clock,
+    path: str,
+    expected: list[str],
+) -> None:
+    await stats.record(
+        [access_event(code, 500 + n, clock.at, via="qr") for n, code in enumerate(["cat", "fox", "fox"])]
+    )
+    await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 3, "0QR code": 3}})
+    page = await campaign.get(f"{path}?source=QR+code")
+    assert re.findall(r'<a href="/ui/links/(\w+)', page.text) == expected
+    assert "The cat4" in text_of(page)
+    assert figures(await campaign.get(follow(page, "The cat")))["Clicks by people"] == "4"
+    assert "No clicks match this filter" in text_of(await campaign.get(f"{path}?source=Google"))
+
+
+async def test_the_period_is_kept_while_tags_are_compared(campaign: httpx.AsyncClient) -> None:
+    first = await campaign.get("/ui/tags/pets?from=2026-11-20&to=2026-11-22")
+    tags = await campaign.get(follow(first, "Choose another tag"))
+    assert figures(await campaign.get(follow(tags, "spring sale")))["Clicks by people"] == "9"
+
+
+async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.AsyncClient) -> None:
+    ended = text_of(await campaign.get("/ui/clicks?from=2026-11-20&to=2026-11-22"))
+    assert "previous period: Nov 17, 2026 – Nov 19, 2026." in ended
+    assert "previous period: Nov 22, 2026, up to the current time" in text_of(
+        await campaign.get("/ui/clicks?period=today")
+    )
+
+
+async def test_the_name_of_a_filtered_download_contains_the_filter(campaign: httpx.AsyncClient) -> None:
+    for content, name in {"clicks": "all_source_direct_clicks_", "country": "all_country_"}.items():
+        response = await campaign.get(f"/ui/clicks?source=direct&csv={content}")
+        assert f"''{name}2026" in response.headers["Content-Disposition"]
 
 
 async def test_calendar_periods_are_offered_as_dates(campaign: httpx.AsyncClient) -> None:
@@ -125,7 +167,7 @@ async def test_the_date_fields_offer_only_days_that_can_be_shown(campaign: httpx
 async def test_the_page_of_all_links_shows_those_with_the_most_clicks(campaign: httpx.AsyncClient) -> None:
     page = await campaign.get("/ui/clicks?period=week&why=1")
     assert figures(page)["Clicks by people"] == "6"
-    assert re.findall(r'<a href="/ui/links/(\w+)">', page.text) == ["fox", "dog", "cat"]
+    assert re.findall(r'<a href="/ui/links/(\w+)[^"]*">', page.text) == ["fox", "dog", "cat"]
     assert "All clicks that have reached the analytics service are counted." in text_of(page)
 
 
@@ -134,7 +176,7 @@ async def test_among_many_links_a_link_enters_the_ranking_within_a_minute(
 ) -> None:
     async def most_clicked() -> tuple[str, str]:
         page = await campaign.get("/ui/clicks?period=today")
-        code, count = re.findall(r'<a href="/ui/links/(\w+)">[^<]*</a></th><td>(\d+)', page.text)[0]
+        code, count = re.findall(r'<a href="/ui/links/(\w+)[^"]*">[^<]*</a></th><td>(\d+)', page.text)[0]
         return code, count
 
     await shorten(campaign, "https://example.com/", code="new")

@@ -693,7 +693,7 @@ async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: S
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", n, clock.at - timedelta(days=n // 20)) for n in range(44)])
     shown = figures(await browser.get("/ui/links/cat?period=today"))
-    assert (shown["Clicks by people"], shown["Previous period"]) == ("20 +0 %", "20")
+    assert (shown["Clicks by people"], shown["Previous period"]) == ("20 0 %", "20")
     week = figures(await browser.get("/ui/links/cat?period=7d"))
     assert (week["Clicks by people"], week["Previous period"]) == ("44", "0")
 

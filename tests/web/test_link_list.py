@@ -35,8 +35,7 @@ async def test_the_list_shows_the_clicks_of_each_link(
     await stats.record([*events, access_event("cat", 3, clock.at, user_agent="curl/8.0")])
     await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 5, "8b": 1}})
     page = text_of(await browser.get("/ui"))
-    assert "3 by QR code" in page
-    assert "7 in 30 days 3 clicks Last click: Nov 23, 2026" in page
+    assert "7 in 30 days 3 by QR code 3 clicks Last click: Nov 23, 2026" in page
     assert "3 in 7 days" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
     assert 'href="/ui/links/cat?why=1#why"' in (await browser.get("/ui")).text
@@ -208,3 +207,13 @@ async def test_links_are_found_by_the_day_of_their_creation(browser: httpx.Async
     assert await found(browser, since="0001-01-01", until="9999-12-31") == ["dog", "cat"]
     assert 'href="/ui/links.csv?since=2026-11-24"' in (await browser.get("/ui?since=2026-11-24")).text
     assert "Delete 1 link?" in text_of(await change(browser, "/ui/change?since=2026-11-24", action="delete", all="yes"))
+
+
+@pytest.mark.parametrize(("target", "url"), [("/?a=%201&{}#top", "/?a=%201#top"), ("/sale?{}", "/sale")])
+async def test_the_form_can_be_filled_like_an_existing_link(browser: httpx.AsyncClient, target: str, url: str) -> None:
+    await shorten(browser, "https://example.com" + target.format(SALE_QUERY), code="cat", title="Cat", tags="a, b")
+    page = await browser.get("/ui?like=cat")
+    form = page.text.partition('<form class="card shorten"')[2].partition("</form>")[0]
+    fields = dict(re.findall(r'<input id="(\w+)"[^>]* value="([^"]+)"', form))
+    assert fields == {"url": f"https://example.com{url}", "tags": "a, b", **SALE}
+    assert (await browser.get("/ui?like=unknown")).status_code == 200

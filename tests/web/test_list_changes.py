@@ -161,7 +161,7 @@ async def test_all_links_to_the_url_of_a_link_are_disabled(browser: httpx.AsyncC
     for code, path in {"one": "sale", "two": "sale", "three": "sale/2"}.items():
         await shorten(browser, f"https://shop.example/{path}", code=code)
     query = "target=https%3A%2F%2Fshop.example%2Fsale"
-    assert f'href="/ui?{query}">other links to this URL</a>' in (await browser.get("/ui/links/one")).text
+    assert f'href="/ui?{query}">Other links to this URL</a>' in (await browser.get("/ui/links/one")).text
     assert f'action="/ui/change?{query}"' in (await browser.get(f"/ui?{query}")).text
     confirmation = await change(browser, f"/ui/change?{query}", action="disable", all="yes")
     assert "Leads to: https://shop.example/sale" in text_of(confirmation)
@@ -173,7 +173,7 @@ async def test_all_links_to_the_domain_of_a_link_are_disabled(browser: httpx.Asy
     await shorten(browser, "https://shop.evil.example/", code="bad")
     await shorten(browser, "https://shop.evil.example/2", code="bad2")
     link = await browser.get("/ui/links/bad")
-    assert 'href="/ui?domain=shop.evil.example">other links to shop.evil.example</a>' in link.text
+    assert 'href="/ui?domain=shop.evil.example">Other links to shop.evil.example</a>' in link.text
     assert {*await found(browser, domain="shop.evil.example")} == {"bad", "bad2"}
     confirmation = await change(browser, "/ui/change?domain=shop.evil.example", action="disable", all="yes")
     changed = await change(browser, "/ui/change?domain=shop.evil.example", **hidden_fields(confirmation))

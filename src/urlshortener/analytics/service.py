@@ -50,6 +50,9 @@ _MANY_LINKS = 200  # ranking fewer links is fast
 _KEYS_PER_STEP = 10_000  # adding up this many numbers blocks other tasks for a few milliseconds
 _RANKING_LIFETIME = timedelta(minutes=1)
 
+MAX_RANKED_LINKS = 40
+"""How many of the most clicked links can be listed, or ranked by one value. The latter reads all their records."""
+
 
 @dataclass(frozen=True, slots=True)
 class Period:
@@ -100,7 +103,6 @@ class _Ranking:
     """The most clicked links of a period."""
 
     period: Period
-    limit: int
     codes: Sequence[str]
     read_at: datetime
 
@@ -274,7 +276,7 @@ class AnalyticsService:
 
         The counts are current. If many links were followed, a link may enter the list up to a minute late.
         """
-        codes = await self._top_codes(period, limit)
+        codes = (await self._top_codes(period))[:limit]
         if period.start < self.first_single_day:
             stats = await self.period_stats_of(codes, period)
             clicks = {code: each.access_count - each.bots for code, each in stats.items()}
@@ -289,14 +291,31 @@ class AnalyticsService:
         clicks = await self._groups.clicks_by_link(group, period.day_numbers, day_number(self.today))
         return dict(islice(clicks.items(), limit))
 
-    async def _top_codes(self, period: Period, limit: int) -> Sequence[str]:
+    async def top_links_by_value(
+        self, group: LinkGroup | None, dimension: str, value: str, period: Period, limit: int
+    ) -> Mapping[str, int]:
+        """Like `top_links` or `top_links_of`, but count only the clicks with one value, such as one country.
+
+        Only the MAX_RANKED_LINKS links with the most clicks of any value are considered.
+        """
+        codes = list(await (self.top_links_of(group, period, MAX_RANKED_LINKS) if group else self._top_codes(period)))
+        key, days = _value_key(dimension, value), period.day_numbers
+        open_days = await self._repository.records_by_day(codes, days[0], days[-1])
+        archived = await self._archive.find(codes, days[0], days[-1])  # last, because days are moved to the archive
+        clicks = Counter[str]()
+        for code in codes:
+            records = _combine(open_days.get(code, {}), archived.get(code, []))
+            clicks[code] = sum(record.get(key, 0) for _, record in records)
+        return {code: count for code, count in clicks.most_common(limit) if count}
+
+    async def _top_codes(self, period: Period) -> Sequence[str]:
         """Return the most clicked codes. A large ranking is cached, because open pages request it every few seconds."""
         last = self._ranking
-        if last and (last.period, last.limit) == (period, limit) and self.now() < last.read_at + _RANKING_LIFETIME:
+        if last and last.period == period and self.now() < last.read_at + _RANKING_LIFETIME:
             return last.codes
-        codes, total = await self.top_of_period(FIRST_SPACE, period, limit, 0)
+        codes, total = await self.top_of_period(FIRST_SPACE, period, MAX_RANKED_LINKS, 0)
         if total > _MANY_LINKS:
-            self._ranking = _Ranking(period, limit, codes, self.now())
+            self._ranking = _Ranking(period, codes, self.now())
         return codes
 
     async def breakdown(self, code: str | LinkGroup, period: Period) -> Breakdown:
@@ -354,7 +373,7 @@ class AnalyticsService:
     async def _count_value(
         self, code: str | LinkGroup, dimension: str, value: str, period: Period
     ) -> Sequence[tuple[datetime, int]]:
-        key = f"{DIMENSIONS.index(dimension)}{value}"
+        key = _value_key(dimension, value)
         clicks = Counter[int]()
         for day, record in await self._records(code, period):
             clicks[day] += record.get(key, 0)
@@ -382,9 +401,7 @@ class AnalyticsService:
         earlier = await asyncio.gather(*(self._repository.earlier_quarter_hours(code, quarter_hours) for code in codes))
         records = {}
         for code, days, clicks in zip(codes, open_days, earlier, strict=True):
-            moved = archived.get(code, [])
-            remaining = days.keys() - dict(moved).keys()
-            records[code] = [*moved, *((day, days[day]) for day in remaining), *self._by_day(clicks)]
+            records[code] = [*_combine(days, archived.get(code, [])), *self._by_day(clicks)]
         return records
 
     def _by_day(self, quarter_hours: Mapping[int, int]) -> Iterable[tuple[int, DayRecord]]:
@@ -492,6 +509,17 @@ class AnalyticsService:
         if may_be_archived(first, day_number(self.today)):
             days |= dict((await self._archive.find_quarter_hours([code], first, last)).get(code, []))
         return days
+
+
+def _value_key(dimension: str, value: str) -> str:
+    return f"{DIMENSIONS.index(dimension)}{value}"
+
+
+def _combine(
+    open_days: Mapping[int, DayRecord], archived: Sequence[tuple[int, DayRecord]]
+) -> Sequence[tuple[int, DayRecord]]:
+    """Return the (day, record) pairs of both stores. A day that is being moved is taken only from the archive."""
+    return [*archived, *((day, open_days[day]) for day in open_days.keys() - dict(archived).keys())]
 
 
 async def _sum_in_steps(records: Sequence[tuple[int, DayRecord]]) -> Counter[str]:

@@ -153,7 +153,7 @@ class LinkRepository(Protocol):
         ...
 
     async def tag_names(self, first: str, limit: int, *, space: str = "") -> Sequence[str]:
-        """Return at most `limit` tags that links have, sorted by code points. Names before `first` are left out.
+        """Return at most `limit` tags in use, sorted by code points. Names before `first` are left out.
 
         Unlike `tags`, this is fast even if many links have a tag, unless most of them are deleted or in other spaces.
         """

@@ -284,12 +284,10 @@ class LinkService:
         return [*used, *(TagCount(name, 0) for name in created if name not in names)][:MAX_LISTED_TAGS]
 
     async def tag_names(self, principal: Principal, first: str, limit: int) -> Sequence[str]:
-        """Return the tags that links have, sorted by name, beginning with `first` or the next name after it.
-
-        Raises InvalidBody if `first` is neither empty nor a valid name.
-        """
+        """Return the tags in use, sorted by name, beginning with `first` or the next name after it."""
         principal.require(Role.VIEWER)
-        return await self._repository.tag_names(first and normalise_tag(first), limit, space=principal.space)
+        first = first.lower().replace("\0", "")
+        return await self._repository.tag_names(first, limit, space=principal.space)
 
     async def create_tag(self, principal: Principal, name: str) -> TagCount:
         """Create a tag that exists until it is deleted, even if no link has it. The tag may already exist.

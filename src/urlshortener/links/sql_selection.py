@@ -56,7 +56,7 @@ class FilterConditions:
 
     @property
     def terms(self) -> frozenset[Term]:
-        """The terms that may be looked up. With a short text, there are none: checking its few links is faster."""
+        """The terms that may be looked up. A short text is searched in few links, so checking each is then faster."""
         return frozenset() if self.selection.short_text else self._given_terms
 
     @property

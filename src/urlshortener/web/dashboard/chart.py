@@ -39,7 +39,7 @@ def line(counts: Sequence[int], highest: int) -> str:
     return "M" + "L".join(f"{position + 0.5} {height:g}" for position, height in enumerate(heights))
 
 
-def labelled_bars(count: int) -> Mapping[int, float]:
+def label_positions(count: int) -> Mapping[int, float]:
     """Choose evenly spaced bars to label. Map their positions to their middles, in percent of the chart's width.
 
     If bars are narrow, those at the edges are not chosen, because their labels would not fit.

@@ -25,7 +25,7 @@ from urlshortener.errors import InvalidParameter, NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import chart
-from urlshortener.web.translation import local_time
+from urlshortener.web.translation import format_date, local_time
 
 _DAY = timedelta(days=1)
 _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
@@ -104,14 +104,19 @@ class View:
     def url(self, **changes: object) -> str:
         """The URL of this view with some changes."""
         view = dataclasses.replace(self, **changes)  # type: ignore[arg-type]
-        query: dict[str, object] = {"period": view.period}
-        if view.dates is not None:
-            query = {"from": view.dates[0], "to": view.dates[1]}
+        query = view.period_parameters
         if view.value is not None:
             query[view.value[0]] = view.value[1]
         if view.is_explained:
             query["why"] = "1"
-        return f"{view.path}?{urlencode(query)}"
+        return f"{view.path}?{urlencode(query)}" if query else view.path
+
+    @property
+    def period_parameters(self) -> dict[str, object]:
+        """The query parameters for the period. There are none if it has not been chosen."""
+        if self.dates is not None:
+            return {"from": self.dates[0], "to": self.dates[1]}
+        return {"period": self.period} if self.period else {}
 
 
 def _read_dates(query: QueryParams) -> tuple[date, date] | None:
@@ -128,6 +133,7 @@ class Clicks:
 
     stats: LinkStats | None  # since the link was created; None for several links
     period: Period
+    before: Period | None  # the period to compare with
     series: Series
     interval: Interval
     graph: Series  # like `series`, but by month if there are many days
@@ -136,6 +142,7 @@ class Clicks:
     top_links: Mapping[str, int]  # code -> clicks; empty for a single link
     attribution: Attribution | None
     total: int  # the clicks in the series, and those that are too old for it
+    has_ended: bool  # whether the period is over
     series_start: date | None  # set if the first days of the period are too old for the series
 
     @property
@@ -146,7 +153,10 @@ class Clicks:
     def change(self) -> str:
         """The change from the previous period, such as `+12 %`. Empty if that period had too few clicks."""
         before = self.previous_total or 0
-        return f"{round(100 * (self.total - before) / before):+d} %" if before >= _MIN_FOR_PERCENT else ""
+        if before < _MIN_FOR_PERCENT:
+            return ""
+        percent = round(100 * (self.total - before) / before)
+        return f"{percent:+d} %" if percent else "0 %"
 
     @property
     def bar_length(self) -> str:
@@ -156,6 +166,14 @@ class Clicks:
     @property
     def last_day(self) -> date:
         return self.period.end - _DAY
+
+    @property
+    def previous_dates(self) -> str:
+        return _format_period(self.before) if self.before else ""
+
+    @property
+    def dates(self) -> str:
+        return _format_period(self.period)
 
     @property
     def scale(self) -> int:
@@ -168,7 +186,7 @@ class Clicks:
 
     @property
     def axis(self) -> Mapping[int, float]:
-        return chart.labelled_bars(len(self.graph.buckets))
+        return chart.label_positions(len(self.graph.buckets))
 
     @property
     def previous_line(self) -> str:
@@ -230,13 +248,14 @@ class ClicksReader:
             self._read_series(view, subject, interval, period, before),
             self._analytics.breakdown(subject, period),
             _nothing() if link is None else self._analytics.get(link),
-            self._top_links(subject, period),
+            self._top_links(view, subject, period),
         )
         first_day = self._first_day_of_graph(view)
         is_shortened = period.start < first_day
         return Clicks(
             stats,
             period,
+            before,
             series,
             interval,
             _by_month(series, self._analytics.zone) if len(series.buckets) > _MAX_BARS else series,
@@ -245,13 +264,19 @@ class ClicksReader:
             top_links,
             self._locations.attribution,
             _total_of(breakdown, view.value) if is_shortened else sum(count for _, count in series.buckets),
+            period.end <= self._analytics.today,
             first_day if is_shortened else None,
         )
 
-    async def _top_links(self, subject: str | LinkGroup, period: Period) -> Mapping[str, int]:
-        if isinstance(subject, LinkGroup):
-            return await self._analytics.top_links_of(subject, period, TOP_LINKS)
-        return await self._analytics.top_links(period, TOP_LINKS) if subject == ALL_LINKS else {}
+    async def _top_links(self, view: View, subject: str | LinkGroup, period: Period) -> Mapping[str, int]:
+        group = subject if isinstance(subject, LinkGroup) else None
+        if group is None and subject != ALL_LINKS:
+            return {}
+        if view.value:
+            return await self._analytics.top_links_by_value(group, *view.value, period, TOP_LINKS)
+        if group:
+            return await self._analytics.top_links_of(group, period, TOP_LINKS)
+        return await self._analytics.top_links(period, TOP_LINKS)
 
     def _first_day_of_graph(self, view: View) -> date:
         """Return the first day that the graph can show. Earlier clicks are only kept as sums."""
@@ -306,11 +331,23 @@ class ClicksReader:
             rows = [{content: value, "clicks": count} for value, count in counts.items() if count]
         else:
             raise NotFound(Message("There is no such table."))
-        name = f"{''.join(filter(str.isalnum, name))[:40]}_{content}_{clicks.period.start}_{clicks.last_day}.csv"
+        parts = [name, *(view.value if view.value and content == "clicks" else ()), content]
+        name = f"{'_'.join(map(_in_file_name, parts))}_{clicks.period.start}_{clicks.last_day}.csv"
         headers = {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
         return Response(
             _BYTE_ORDER_MARK + to_csv({"items": rows}, [content, "clicks"]), headers=headers, media_type="text/csv"
         )
+
+
+def _format_period(period: Period) -> str:
+    last_day = period.end - _DAY
+    if period.start == last_day:
+        return format_date(last_day)
+    return Message("%(first)s – %(last)s", first=period.start, last=last_day)
+
+
+def _in_file_name(text: str) -> str:
+    return "".join(filter(str.isalnum, text))[:40]
 
 
 def _total_of(breakdown: Breakdown, selected: tuple[str, str] | None) -> int:

@@ -18,11 +18,11 @@ async def render_clicks(
     zone: tzinfo,
     *,
     target_changes: Mapping[str, int] | None = None,
-    titles: Mapping[str, str | None] | None = None,
+    titles: Mapping[str, str] | None = None,
 ) -> str:
     """Return the part as HTML, with a hash of its content.
 
-    `target_changes` is the result of `find_target_changes`. `titles` has the titles of the most clicked links, by code.
+    `target_changes` is the result of `find_target_changes`. `titles` has the names of the most clicked links, by code.
     """
     part = await render_text(
         "clicks.html",

@@ -14,14 +14,16 @@ from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag
 from urlshortener.principal import Principal
-from urlshortener.web.dashboard import ALL_CLICKS
+from urlshortener.web.dashboard import ALL_CLICKS, TAGS
 from urlshortener.web.dashboard.clicks import PERIODS, Clicks, ClicksReader, View
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
+from urlshortener.web.dashboard.labels import readable_url
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
-_TAGS_ON_A_PAGE = 48  # fills two, three or four columns
+_MAX_ADDRESS_LENGTH = 40
+_TAGS_ON_A_PAGE = 50
 
 
 class GroupPages:
@@ -37,12 +39,20 @@ class GroupPages:
         return await self._show(request, principal, View.read(ALL_CLICKS, request.query_params, _DEFAULT_PERIOD), None)
 
     async def show_tags(self, request: Request, principal: Principal) -> Response:
-        """Show the names of the tags, beginning at the query parameter `from`."""
-        first = request.query_params.get("from", "").strip()
+        """Show the names of the tags, beginning at the query parameter `start`.
+
+        A period in the URL is passed on to the page of each tag, so that tags can be compared.
+        """
+        first = request.query_params.get("start", "").strip()[:MAX_TAG_LENGTH]
         names = await self._links.tag_names(principal, first, _TAGS_ON_A_PAGE + 1)
         next_name = names[_TAGS_ON_A_PAGE] if len(names) > _TAGS_ON_A_PAGE else ""
         return await render(
-            "tags.html", names=names[:_TAGS_ON_A_PAGE], first=first, next_name=next_name, max_length=MAX_TAG_LENGTH
+            "tags.html",
+            view=View.read(TAGS, request.query_params, ""),
+            names=names[:_TAGS_ON_A_PAGE],
+            first=first,
+            next_name=next_name,
+            max_length=MAX_TAG_LENGTH,
         )
 
     async def show_tag(self, request: Request, principal: Principal) -> Response:
@@ -58,7 +68,7 @@ class GroupPages:
         if content := request.query_params.get("csv"):
             return await self._clicks.download(view, subject, group.tag if group else "all", content, zone)
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
-        titles = {link.code: link.title for link in await self._find_top_links(principal, clicks)}
+        titles = {link.code: _name_of(link) for link in await self._find_top_links(principal, clicks)}
         part = await render_clicks(view, clicks, explanation, zone, titles=titles)
         if is_partial(request):
             return refresh(request, part)
@@ -78,3 +88,9 @@ class GroupPages:
             return []
         codes = tuple(clicks.top_links)
         return (await self._links.list(principal, len(codes), None, LinkFilter(codes=codes))).links
+
+
+def _name_of(link: Link) -> str:
+    """Return the title, or else the code and the beginning of the target."""
+    address = readable_url(link.target.partition("://")[2].partition("?")[0])
+    return link.title or f"{link.code} · {address[:_MAX_ADDRESS_LENGTH]}{'…' if address[_MAX_ADDRESS_LENGTH:] else ''}"

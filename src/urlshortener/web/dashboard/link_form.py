@@ -12,7 +12,7 @@ from urlshortener.links.service import NewLink
 from urlshortener.links.tags import split_tags
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
-from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
+from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters, parameters_of, without_parameters
 from urlshortener.web.translation import translate
 
 _QUOTES = "<>\"'“”„‘’"
@@ -50,6 +50,11 @@ def read_new_link(form: Mapping[str, str]) -> NewLink:
 def target_of(form: Mapping[str, str]) -> str:
     """Return the URL in the form for a new link, with the parameters of its campaign."""
     return add_parameters(with_scheme(form.get("url", "")), form)
+
+
+def similar_link_form(link: Link) -> dict[str, str]:
+    """The fields of the form for a new link with the same target, campaign parameters and tags."""
+    return {"url": without_parameters(link.target), "tags": ", ".join(link.tags), **parameters_of(link.target)}
 
 
 def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:

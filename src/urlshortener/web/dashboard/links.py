@@ -31,6 +31,7 @@ from urlshortener.web.dashboard.link_form import (
     read_changes,
     read_new_link,
     settings_form,
+    similar_link_form,
     target_of,
 )
 from urlshortener.web.dashboard.list_view import PERIODS as LIST_PERIODS
@@ -80,8 +81,12 @@ class LinkPages:
         self._campaigns = Campaigns(links, now)
 
     async def show_all(self, request: Request, principal: Principal) -> Response:
-        """Show a form to create a link, and the links that match the filters in the URL."""
-        return await self._list_page(request, principal, {})
+        """Show a form to create a link, and the links that match the filters in the URL.
+
+        The query parameter `like` has the code of a link with which to fill the form.
+        """
+        model = await self._find_link(request, principal, "like")
+        return await self._list_page(request, principal, similar_link_form(model) if model else {})
 
     async def create(self, request: Request, principal: Principal) -> Response:
         """Create a link. After an error, show the form again with everything that was typed.
@@ -205,7 +210,7 @@ class LinkPages:
             campaigns=await self._campaigns.recent(principal) if has_form else [],
             failed=failed,
             selected=failed.codes or request.query_params.getlist("selected"),
-            created=await self._find_created(request, principal),
+            created=await self._find_link(request, principal, "created"),
             deleted=await self._find_deleted(request, principal),
             message=message_of(request.query_params),
             can_restore=request.query_params.get("done") == "delete",
@@ -246,8 +251,8 @@ class LinkPages:
             return False
         return await self._links.count(principal, view.selection.scope, MAX_SCANNED_LINKS + 1) > MAX_SCANNED_LINKS
 
-    async def _find_created(self, request: Request, principal: Principal) -> Link | None:
-        code = request.query_params.get("created")
+    async def _find_link(self, request: Request, principal: Principal, parameter: str) -> Link | None:
+        code = request.query_params.get(parameter)
         if code is None:
             return None
         try:

@@ -17,6 +17,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Route
 
+from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidParameter, NotFound
 from urlshortener.links.own_hosts import is_loopback
@@ -206,6 +207,7 @@ _TEMPLATES.globals |= {
     "calendar_periods": calendar_periods,
     "readable_url": readable_url,
     "is_loopback": is_loopback,
+    "max_ranked_links": MAX_RANKED_LINKS,
     "languages": LANGUAGES,
     "dimension_names": DIMENSION_NAMES,
     "role_names": ROLE_NAMES,

@@ -1,7 +1,7 @@
 """Adds the parameters of a campaign (UTM) to the target of a new link, and finds those that were used recently."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
@@ -65,7 +65,16 @@ def add_parameters(url: str, form: Mapping[str, str]) -> str:
     new = {name: form[name] for name in PARAMETERS if form.get(name)}
     if not new or not url:
         return url
+    return _replace_parameters(url, new, [urlencode(new, quote_via=quote)])
+
+
+def without_parameters(url: str) -> str:
+    """Return the URL without its campaign parameters."""
+    return _replace_parameters(url, PARAMETERS, []) if parameters_of(url) else url
+
+
+def _replace_parameters(url: str, names: Collection[str], new_parts: Sequence[str]) -> str:
     url, has_fragment, fragment = url.partition("#")
     address, _, query = url.partition("?")
-    kept = [part for part in query.split("&") if part and part.partition("=")[0] not in new]
-    return f"{address}?{'&'.join([*kept, urlencode(new, quote_via=quote)])}{has_fragment}{fragment}"
+    parts = [*(part for part in query.split("&") if part and part.partition("=")[0] not in names), *new_parts]
+    return f"{address}{'?' if parts else ''}{'&'.join(parts)}{has_fragment}{fragment}"

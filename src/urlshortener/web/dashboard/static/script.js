@@ -35,7 +35,10 @@ async function copyFrom(button) {
 
 function prepare(root) {
   for (const button of root.querySelectorAll("[data-copy], [data-print], [data-scripted]")) button.hidden = false;
-  for (const link of root.querySelectorAll("header nav a")) if (link.pathname === location.pathname) link.ariaCurrent = "page";
+  for (const link of root.querySelectorAll("header nav a")) {
+    const isParent = location.pathname.startsWith(link.pathname === "/ui" ? "/ui/links/" : `${link.pathname}/`);
+    link.ariaCurrent = link.pathname === location.pathname ? "page" : isParent ? "true" : null;
+  }
   showShortcuts();
   for (const notice of root.querySelectorAll("[data-assumed-origin]")) notice.hidden = notice.dataset.assumedOrigin === location.origin;
 }
