@@ -13,6 +13,7 @@ from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
+from urlshortener.links.tags import TagSummary
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
@@ -198,7 +199,7 @@ class FakeLinkRepository:
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         raise NotImplementedError
 
-    async def tag_names(self, first: str, limit: int, *, space: str = "") -> Sequence[str]:
+    async def tag_summaries(self, first: str, limit: int, *, space: str = "") -> Sequence[TagSummary]:
         raise NotImplementedError
 
     async def created_tags(self, *, space: str = "") -> Sequence[str]:

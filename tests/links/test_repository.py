@@ -548,18 +548,6 @@ async def test_tags_are_counted(store: SqlLinkRepository) -> None:
     assert sorted(await store.find_codes(LinkFilter(tag="a"), 10)) == ["code-0", "code-1", "code-2"]
 
 
-async def test_the_names_of_tags_are_listed_in_order(store: SqlLinkRepository) -> None:
-    tags = [("a b", "ab"), ("ab", "z"), ("größe", "セール"), ("only deleted", "z"), ()]
-    await store.add_many([draft(f"code-{number}", tags=each) for number, each in enumerate(tags)])
-    await add(store, draft("foreign", tags=("ab", "other space"), space="team"))
-    await store.delete("code-3", later())
-    assert await store.tag_names("", 10) == ["a b", "ab", "größe", "z", "セール"]
-    assert await store.tag_names("ab", 3) == ["ab", "größe", "z"]
-    assert await store.tag_names("h", 1) == ["z"]
-    assert await store.tag_names("ン", 10) == []
-    assert await store.tag_names("", 10, space="team") == ["ab", "other space"]
-
-
 @pytest.mark.parametrize("code", ["", "a\0b", "\ud800", "x" * 70, "a b", "ö"])
 async def test_unusual_codes_are_not_found_and_cause_no_error(store: SqlLinkRepository, code: str) -> None:
     made = await add(store, draft())

@@ -16,10 +16,11 @@ from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.database import sqlite_search
 from urlshortener.database.base import Database
-from urlshortener.links import filter_sample, sql_lists
+from urlshortener.links import filter_sample, sql_lists, sql_tags
 from urlshortener.links.link import Change, ClickTotal
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
+from urlshortener.links.tags import TagSummary
 from urlshortener.links.target_url import normalise_url
 
 
@@ -263,3 +264,36 @@ async def test_links_are_sorted_and_paged(
             page = await shop.page(size, page.next, selection, sort)
             seen += page.links
         assert [link.code for link in seen] == codes.split()
+
+
+async def test_tags_are_listed_by_name(store: SqlLinkRepository) -> None:
+    async def names(first: str, limit: int, space: str = "") -> list[str]:
+        return [tag.name for tag in await store.tag_summaries(first, limit, space=space)]
+
+    tags = [("a b", "ab"), ("ab", "z"), ("größe", "セール"), ("only deleted", "z"), ()]
+    await store.add_many([draft(f"code-{number}", tags=each) for number, each in enumerate(tags)])
+    await store.add_many([draft("foreign", tags=("ab", "other space"), space="team")])
+    await store.delete("code-3", later())
+    assert await names("", 10) == ["a b", "ab", "größe", "z", "セール"]
+    assert await names("ab", 3) == ["ab", "größe", "z"]
+    assert await names("h", 1) == ["z"]
+    assert await names("ン", 10) == []
+    assert await names("", 10, "team") == ["ab", "other space"]
+
+
+async def test_the_clicks_of_the_smallest_tags_are_added_up(
+    store: SqlLinkRepository, connections: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    tags = {"ant": ("a", "b"), "bee": ("a", "b"), "cat": ("c",), "deleted": ("a",)}
+    await store.add_many(
+        [*(draft(code, tags=tags[code]) for code in tags), draft("foreign", tags=("c",), space="team")]
+    )
+    await store.delete("deleted", later())
+    clicks = {"ant": 1, "bee": 2, "deleted": 4, "foreign": 8}
+    await LinkClicks(connections).save([LinkStats(code, count + 1, 1, 0, NOW) for code, count in clicks.items()])
+    a, b, c = TagSummary("a", 2, 3), TagSummary("b", 2, 3), TagSummary("c", 1, 0)
+    assert await store.tag_summaries("", 10) == [a, b, c]
+    for limit, value in {"_MAX_LINKS_OF_TAG": 2, "_MAX_LINKS_OF_ALL_TAGS": 6}.items():
+        with monkeypatch.context() as patch:
+            patch.setattr(sql_tags, limit, value)
+            assert await store.tag_summaries("", 10) == [TagSummary("a"), b, c]

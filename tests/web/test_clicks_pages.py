@@ -15,6 +15,7 @@ from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+from urlshortener.links import sql_tags
 from urlshortener.web.dashboard import clicks, group_pages
 
 REFRESH = {"HX-Request": "true"}
@@ -56,11 +57,19 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
     assert re.search('<details class="rename" open>.*value="spring sale"', renaming.text, re.DOTALL)
 
 
+async def test_the_list_of_tags_says_if_a_tag_has_no_numbers(
+    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    page = text_of(await campaign.get("/ui/tags"))
+    assert "pets 10 spring sale 20" in page and "no numbers" not in page  # one and two links; no totals are saved yet
+    monkeypatch.setattr(sql_tags, "_MAX_LINKS_OF_TAG", 1)
+    page = text_of(await campaign.get("/ui/tags"))
+    assert "spring sale –" in page and "Tags with many links have no numbers here." in page
+
+
 async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch) -> None:
     def names(page: httpx.Response) -> list[str]:
-        return [
-            html.unescape(name) for name in re.findall('<li><a class="tag" href="/ui/tags/[^"]+">([^<]+)', page.text)
-        ]
+        return [html.unescape(name) for name in re.findall('<a class="tag" href="/ui/tags/[^"]+">([^<]+)', page.text)]
 
     assert "No link has a tag yet." in text_of(await browser.get("/ui/tags"))
     monkeypatch.setattr(group_pages, "_TAGS_ON_A_PAGE", 2)

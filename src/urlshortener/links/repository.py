@@ -11,6 +11,7 @@ from urlshortener.links.bulk_change import BulkChange, TagCount
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import Change, ClickTotal, Draft, Link
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
+from urlshortener.links.tags import TagSummary
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,10 +153,11 @@ class LinkRepository(Protocol):
         """Return at most `limit` tags that links have, the most used tags first."""
         ...
 
-    async def tag_names(self, first: str, limit: int, *, space: str = "") -> Sequence[str]:
+    async def tag_summaries(self, first: str, limit: int, *, space: str = "") -> Sequence[TagSummary]:
         """Return at most `limit` tags in use, sorted by code points. Names before `first` are left out.
 
         Unlike `tags`, this is fast even if many links have a tag, unless most of them are deleted or in other spaces.
+        Only the tags with the fewest links have numbers.
         """
         ...
 

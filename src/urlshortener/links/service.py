@@ -40,7 +40,7 @@ from urlshortener.links.selection import (
     PageCursor,
     normalise_search,
 )
-from urlshortener.links.tags import normalise_tag, normalise_tags
+from urlshortener.links.tags import TagSummary, normalise_tag, normalise_tags
 from urlshortener.links.target_url import DEFAULT_SCHEMES, normalise_domain, normalise_url
 from urlshortener.links.writer import LinkWriter
 from urlshortener.messages import Message
@@ -283,11 +283,11 @@ class LinkService:
         names = {tag.name for tag in used}
         return [*used, *(TagCount(name, 0) for name in created if name not in names)][:MAX_LISTED_TAGS]
 
-    async def tag_names(self, principal: Principal, first: str, limit: int) -> Sequence[str]:
+    async def tag_summaries(self, principal: Principal, first: str, limit: int) -> Sequence[TagSummary]:
         """Return the tags in use, sorted by name, beginning with `first` or the next name after it."""
         principal.require(Role.VIEWER)
         first = first.lower().replace("\0", "")
-        return await self._repository.tag_names(first, limit, space=principal.space)
+        return await self._repository.tag_summaries(first, limit, space=principal.space)
 
     async def create_tag(self, principal: Principal, name: str) -> TagCount:
         """Create a tag that exists until it is deleted, even if no link has it. The tag may already exist.

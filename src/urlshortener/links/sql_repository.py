@@ -34,7 +34,8 @@ from urlshortener.links.sql_changes import lock_links, tag_counts_statement, wri
 from urlshortener.links.sql_history import read_history, record_changes
 from urlshortener.links.sql_lists import SqlLinkLists
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE, FilterConditions
-from urlshortener.links.sql_tags import delete_tag, insert_tag, read_tags, tag_names_statement
+from urlshortener.links.sql_tags import delete_tag, insert_tag, read_summaries, read_tags
+from urlshortener.links.tags import TagSummary
 from urlshortener.links.target_url import is_safe_location
 from urlshortener.messages import Message
 from urlshortener.telemetry import LOG
@@ -394,9 +395,8 @@ class SqlLinkRepository:
         rows = await self._database.read_slowly(partial(fetch_all, statement=statement))
         return [TagCount(name, int(count)) for name, count in rows]
 
-    async def tag_names(self, first: str, limit: int, *, space: str = "") -> Sequence[str]:
-        statement = tag_names_statement(self._database, first, limit, space)
-        return sorted(name for (name,) in await self._database.read_slowly(partial(fetch_all, statement=statement)))
+    async def tag_summaries(self, first: str, limit: int, *, space: str = "") -> Sequence[TagSummary]:
+        return await read_summaries(self._database, first, limit, space)
 
     async def page(
         self, limit: int, after: PageCursor | None = None, selection: LinkFilter = ALL, sort: str = CREATED

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from urlshortener.errors import InvalidBody
 from urlshortener.messages import Message
@@ -11,6 +12,15 @@ MAX_TAG_LENGTH = 64
 
 _COMMA = re.compile("[,\N{IDEOGRAPHIC COMMA}\N{HALFWIDTH IDEOGRAPHIC COMMA}\N{FULLWIDTH COMMA}]")
 _TAG = re.compile(rf"[^\x00-\x1f\x7f-\x9f\ud800-\udfff,]{{1,{MAX_TAG_LENGTH}}}")
+
+
+@dataclass(frozen=True, slots=True)
+class TagSummary:
+    """A tag in use. Its numbers are None if adding them up would have taken too long."""
+
+    name: str
+    links: int | None = None
+    clicks: int | None = None  # by people, since the links were created; up to a minute old
 
 
 def split_tags(text: str) -> list[str]:

@@ -39,20 +39,19 @@ class GroupPages:
         return await self._show(request, principal, View.read(ALL_CLICKS, request.query_params, _DEFAULT_PERIOD), None)
 
     async def show_tags(self, request: Request, principal: Principal) -> Response:
-        """Show the names of the tags, beginning at the query parameter `start`.
+        """Show the tags by name, beginning at the query parameter `start`.
 
         A period in the URL is passed on to the page of each tag, so that tags can be compared.
         """
         first = request.query_params.get("start", "").strip()[:MAX_TAG_LENGTH]
-        names = await self._links.tag_names(principal, first, _TAGS_ON_A_PAGE + 1)
-        next_name = names[_TAGS_ON_A_PAGE] if len(names) > _TAGS_ON_A_PAGE else ""
+        tags = await self._links.tag_summaries(principal, first, _TAGS_ON_A_PAGE + 1)
         return await render(
             "tags.html",
-            view=View.read(TAGS, request.query_params, ""),
-            names=names[:_TAGS_ON_A_PAGE],
+            tags=tags[:_TAGS_ON_A_PAGE],
             first=first,
-            next_name=next_name,
+            next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
             max_length=MAX_TAG_LENGTH,
+            view=View.read(TAGS, request.query_params, ""),
         )
 
     async def show_tag(self, request: Request, principal: Principal) -> Response:
