@@ -5,7 +5,7 @@ from typing import Any
 from uuid import UUID, uuid4
 
 import pytest
-from sqlalchemy import insert, select
+from sqlalchemy import insert, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from tests.accounts.conftest import Clock
@@ -125,6 +125,22 @@ async def test_a_sign_in_fails_if_the_password_is_changed_meanwhile(
         await people.change_password(ANA, PASSWORD, "battery staple")
     assert await sessions.start_with_password(verified) is None
     assert await sessions.list(ANA, "") == []
+
+
+async def test_a_sign_in_waits_for_a_new_password_that_is_not_committed_yet(
+    people: People, sessions: Sessions, database: Database
+) -> None:
+    await people.accept(await people.invite(ADMIN, ANA.name), PASSWORD)
+    verified = await people.check_password(ANA.name, PASSWORD)
+    assert verified
+
+    async def change(connection: AsyncConnection) -> "asyncio.Task[str | None]":
+        await connection.execute(update(schema.people).values(password_hash="another"))
+        sign_in = asyncio.create_task(sessions.start_with_password(verified))
+        await asyncio.wait([sign_in], timeout=0.3)  # time in which a sign-in without the lock would succeed
+        return sign_in
+
+    assert await (await database.write(change)) is None
 
 
 async def test_an_invitation_is_neither_a_session_nor_a_sign_in_link(people: People, sessions: Sessions) -> None:

@@ -14,7 +14,9 @@ from tests.web.conftest import Clock
 from tests.web.test_dashboard import text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
+from urlshortener.accounts.sessions import Sessions
 from urlshortener.database.schema import memberships
+from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import ADMIN, Role, admin_of
 from urlshortener.web import limits
 
@@ -265,6 +267,35 @@ async def test_people_change_their_password(visitor: httpx.AsyncClient, people: 
     visitor.cookies.clear()
     visitor.cookies.update(copied_cookies)
     assert (await visitor.get("/ui")).status_code == 303
+
+
+@pytest.mark.parametrize("path", ["/ui/sign-in", "/ui/account"])
+async def test_a_reset_just_before_a_session_starts_prevents_it(
+    visitor: httpx.AsyncClient, people: People, sessions: Sessions, monkeypatch: pytest.MonkeyPatch, path: str
+) -> None:
+    await sign_in(visitor, people, Role.VIEWER)
+    start = sessions.start
+
+    async def start_after_reset(*arguments: Any) -> str:
+        await people.accept(await people.invite(ADMIN, ANA), "the owner's password")
+        return await start(*arguments)
+
+    monkeypatch.setattr(sessions, "start", start_after_reset)
+    await visitor.post(path, data={"email": ANA, "current": PASSWORD, "password": PASSWORD})
+    assert await people.check_password(ANA, "the owner's password")
+    assert (await visitor.get("/ui")).status_code == 303
+
+
+async def test_a_saved_password_is_confirmed_even_if_no_session_can_start(
+    visitor: httpx.AsyncClient, people: People, sessions: Sessions, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: Any) -> None:
+        raise StoreUnavailable("PostgreSQL does not answer.")
+
+    await sign_in(visitor, people, Role.VIEWER)
+    monkeypatch.setattr(sessions, "start", fail)
+    page = await visitor.post("/ui/account", data={"current": PASSWORD, "password": "battery staple"})
+    assert "Your password has been saved. Sign in with it." in text_of(page)
 
 
 async def test_only_wrong_current_passwords_count_as_failed_sign_ins(

@@ -137,7 +137,7 @@ class People:
         return await self._password_hash(principal) is not None
 
     async def check_password(self, email: str, password: str) -> VerifiedPassword | None:
-        """Return the argument for `Sessions.start_with_password`, or None if the address or the password is wrong.
+        """Return the verified password, or None if the address or the password is wrong.
 
         It takes the same time whether the person does not exist or the password is wrong. Raises Forbidden if the
         person is not a member of the first space, because the pages show no other.

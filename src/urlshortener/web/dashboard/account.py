@@ -1,7 +1,6 @@
 """The page on which people change their password, see where they are signed in, and end sessions."""
 
 from collections.abc import Mapping
-from uuid import UUID
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -39,14 +38,14 @@ class AccountPage:
             await self._sessions.end_listed(principal, form["end"])
             return redirect(ACCOUNT)
         try:
-            person_id = await self._change_password(request, principal, form)
+            await self._change_password(request, principal, form)
         except InvalidBody as error:
             return await self._page(request, principal, error)
         # This browser gets a new token too, because the old one may have been copied.
-        return await self._sign_in.start_session(request, person_id, f"{ACCOUNT}?saved=1")
+        return await self._sign_in.start_session(request, principal.name, form["password"], f"{ACCOUNT}?saved=1")
 
-    async def _change_password(self, request: Request, principal: Principal, form: Mapping[str, str]) -> UUID:
-        """Change the password, and return the id of the person. A wrong password counts as a failed sign-in."""
+    async def _change_password(self, request: Request, principal: Principal, form: Mapping[str, str]) -> None:
+        """Change the password, or raise InvalidBody. A wrong password counts as a failed sign-in."""
         limits: RequestLimits = request.app.state.limits
         limits.begin_sign_in(request.scope, principal.name)
         try:
@@ -57,7 +56,6 @@ class AccountPage:
         if person_id is None:
             raise InvalidBody(Message("This is not your current password."), "current")
         limits.undo_sign_in(request.scope, principal.name)
-        return person_id
 
     async def _page(self, request: Request, principal: Principal, error: InvalidBody | None = None) -> Response:
         sessions = await self._sessions.list(principal, self._sign_in.token(request))

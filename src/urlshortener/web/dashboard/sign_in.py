@@ -3,7 +3,6 @@
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from urllib.parse import unquote, urlencode
-from uuid import UUID
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -104,9 +103,18 @@ class SignIn:
         """Return the session token that the browser has sent, or an empty text."""
         return request.cookies.get(self._cookie_name(request), "")
 
-    async def start_session(self, request: Request, person_id: UUID, page: str = HOME) -> Response:
-        """Sign in a person who has just set their password, and redirect to a page."""
-        return self._signed_in(request, await self._sessions.start(person_id, _user_agent(request)), page)
+    async def start_session(self, request: Request, email: str, password: str, page: str = HOME) -> Response:
+        """Sign in a person who has just set their password, and redirect to a page.
+
+        The password is checked again, because it may have been replaced already.
+        """
+        try:
+            token = await self._sign_in({"email": email, "password": password}, _user_agent(request))
+        except Unavailable:
+            token = None
+        if token is None:
+            return await self._form_page(HOME, Message("Your password has been saved. Sign in with it."), email=email)
+        return self._signed_in(request, token, page)
 
     async def _find_principal(self, request: Request) -> Principal | None:
         """Return who makes the request. A sign-in at the proxy takes precedence over an older session."""
@@ -173,14 +181,14 @@ class SignIn:
 
     async def _accept_invitation(self, request: Request) -> Response:
         self.check_same_origin(request)
-        form = await read_form(request)
+        token, password = request.path_params["token"], (await read_form(request)).get("password", "")
+        email = await self._people.find_invited(token)
         try:
-            person_id = await self._people.accept(request.path_params["token"], form.get("password", ""))
+            if email is None or await self._people.accept(token, password) is None:
+                return await self._form_page(HOME, _INVALID_INVITATION, 410)
         except InvalidBody as error:
-            return await self._invitation_page(request.path_params["token"], error)
-        if person_id is None:
-            return await self._form_page(HOME, _INVALID_INVITATION, 410)
-        return await self.start_session(request, person_id)
+            return await self._invitation_page(token, error)
+        return await self.start_session(request, email, password)
 
     async def _invitation_page(self, token: str, error: InvalidBody | None = None) -> Response:
         email = await self._people.find_invited(token)
