@@ -18,9 +18,10 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links.service import LinkService
+from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard import link_counts
 from urlshortener.web.dashboard.link_counts import sparkline
-from urlshortener.web.dashboard.utm_parameters import add_parameters
+from urlshortener.web.dashboard.utm_parameters import add_parameters, split_parameters
 
 SALE = {"utm_source": "newsletter", "utm_medium": "e mail", "utm_campaign": "spring"}
 SALE_QUERY = "utm_source=newsletter&utm_medium=e%20mail&utm_campaign=spring"
@@ -217,3 +218,28 @@ async def test_the_form_can_be_filled_like_an_existing_link(browser: httpx.Async
     fields = dict(re.findall(r'<input id="(\w+)"[^>]* value="([^"]+)"', form))
     assert fields == {"url": f"https://example.com{url}", "tags": "a, b", **SALE}
     assert (await browser.get("/ui?like=unknown")).status_code == 200
+
+
+@pytest.mark.parametrize(
+    "query",
+    ["utm_source=caf%E9", "utm_content={{ad}}", "utm_source=a;x=1", "utm_source=a&utm_source=b", "utm_term=%20a%0Ab"],
+)
+def test_parameters_that_a_form_would_change_stay_in_the_url(query: str) -> None:
+    url = f"https://example.com/?{query}"
+    assert split_parameters(f"{url}&utm_medium=e+mail") == (url, {"utm_medium": "e mail"})
+
+
+@pytest.mark.parametrize(
+    ("campaign", "typed", "tags"),
+    [
+        ("Spring  Sale, 2027", "", ("spring sale 2027",)),
+        ("x" * 70, "", ("x" * 64,)),
+        ("spring", "poster", ("poster",)),
+        (",", "", ()),
+    ],
+)
+async def test_without_other_tags_the_campaign_becomes_the_tag(
+    browser: httpx.AsyncClient, links: LinkService, campaign: str, typed: str, tags: tuple[str, ...]
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat", utm_campaign=campaign, tags=typed)
+    assert (await links.get(ADMIN, "cat")).tags == tags

@@ -9,10 +9,10 @@ from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.link import IF_NONE, MERGE, NEVER, UNCHANGED, Change, Link
 from urlshortener.links.service import NewLink
-from urlshortener.links.tags import split_tags
+from urlshortener.links.tags import MAX_TAG_LENGTH, split_tags
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
-from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters, parameters_of, without_parameters
+from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters, split_parameters
 from urlshortener.web.translation import translate
 
 _QUOTES = "<>\"'“”„‘’"
@@ -42,9 +42,16 @@ def read_new_link(form: Mapping[str, str]) -> NewLink:
         code=form.get("code") or None,
         title=form.get("title"),
         note=form.get("note"),
-        tags=split_tags(form.get("tags", "")),
+        tags=split_tags(form.get("tags", "")) or _campaign_as_tag(form),
         reuse=bool(form.get("reuse")),
     )
+
+
+def _campaign_as_tag(form: Mapping[str, str]) -> list[str]:
+    """Clicks are added up by tag, so a campaign needs one to get a report."""
+    words = " ".join(split_tags(form.get("utm_campaign", ""))).split()
+    name = " ".join(words).lower()[:MAX_TAG_LENGTH]
+    return [name] if name and name.isprintable() else []
 
 
 def target_of(form: Mapping[str, str]) -> str:
@@ -54,7 +61,8 @@ def target_of(form: Mapping[str, str]) -> str:
 
 def similar_link_form(link: Link) -> dict[str, str]:
     """The fields of the form for a new link with the same target, campaign parameters and tags."""
-    return {"url": without_parameters(link.target), "tags": ", ".join(link.tags), **parameters_of(link.target)}
+    url, parameters = split_parameters(link.target)
+    return {"url": url, "tags": ", ".join(link.tags), **parameters}
 
 
 def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:

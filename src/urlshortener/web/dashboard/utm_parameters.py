@@ -1,6 +1,7 @@
 """Adds the parameters of a campaign (UTM) to the target of a new link, and finds those that were used recently."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
@@ -68,9 +69,22 @@ def add_parameters(url: str, form: Mapping[str, str]) -> str:
     return _replace_parameters(url, new, [urlencode(new, quote_via=quote)])
 
 
-def without_parameters(url: str) -> str:
-    """Return the URL without its campaign parameters."""
-    return _replace_parameters(url, PARAMETERS, []) if parameters_of(url) else url
+def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
+    """Return a URL without its campaign parameters, and these parameters.
+
+    A parameter stays in the URL if it is repeated, or if a form would change it, for example by encoding it differently.
+    """
+    query = urlsplit(url).query
+    parts, counts = (
+        query.replace("+", "%20").split("&"),
+        Counter(name for name, _ in parse_qsl(query, keep_blank_values=True)),
+    )
+    found = {
+        name: value
+        for name, value in parameters_of(url).items()
+        if counts[name] == 1 and urlencode({name: " ".join(value.split())}, quote_via=quote) in parts
+    }
+    return _replace_parameters(url, found, []) if found else url, found
 
 
 def _replace_parameters(url: str, names: Collection[str], new_parts: Sequence[str]) -> str:
