@@ -10,6 +10,7 @@ import pytest
 
 from tests.web.conftest import RETENTION, Clock, access_event
 from tests.web.test_dashboard import figures, shorten, text_of
+from tests.web.test_list_changes import hidden_fields
 from urlshortener.analytics import link_groups
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention
@@ -53,18 +54,20 @@ def follow(page: httpx.Response, text: str) -> str:
 async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: httpx.AsyncClient) -> None:
     tag_page = await campaign.get(follow(await campaign.get("/ui/tags"), "spring sale"))
     assert figures(tag_page)["Clicks by people"] == "27"
-    renaming = await campaign.get(follow(tag_page, "Rename or delete this tag"))
-    assert re.search('<details class="rename" open>.*value="spring sale"', renaming.text, re.DOTALL)
+    [action] = re.findall('<form class="actions" method="post" action="([^"]+)"', tag_page.text)
+    question = await campaign.post(action, data={"all": "yes", "action": "rename_tag", "tag": "easter"})
+    await campaign.post(action, data=hidden_fields(question))
+    assert "easter 20 pets 10 Clicks" in text_of(await campaign.get("/ui/tags"))
 
 
 async def test_the_list_of_tags_says_if_a_tag_has_no_numbers(
     campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     page = text_of(await campaign.get("/ui/tags"))
-    assert "pets 10 spring sale 20" in page and "no numbers" not in page  # one and two links; no totals are saved yet
-    monkeypatch.setattr(sql_tags, "_MAX_LINKS_OF_TAG", 1)
+    assert "pets 10 spring sale 20" in page and "left out" not in page  # one and two links; no totals are saved yet
+    monkeypatch.setattr(sql_tags, "_MAX_LINKS_PER_TAG", 1)
     page = text_of(await campaign.get("/ui/tags"))
-    assert "spring sale –" in page and "Tags with many links have no numbers here." in page
+    assert "spring sale –" in page and "numbers are left out" in page
 
 
 async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -106,7 +109,7 @@ async def test_a_filter_applies_to_the_most_clicked_links(
     page = await campaign.get(f"{path}?source=QR+code")
     assert re.findall(r'<a href="/ui/links/(\w+)', page.text) == expected
     assert "The cat4" in text_of(page)
-    assert figures(await campaign.get(follow(page, "The cat")))["Clicks by people"] == "4"
+    assert figures(await campaign.get(follow(page, "The cat"))) == {"Clicks by people": "4"}
     assert "No clicks match this filter" in text_of(await campaign.get(f"{path}?source=Google"))
 
 

@@ -36,7 +36,7 @@ async def test_the_list_shows_the_clicks_of_each_link(
     await stats.record([*events, access_event("cat", 3, clock.at, user_agent="curl/8.0")])
     await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 5, "8b": 1}})
     page = text_of(await browser.get("/ui"))
-    assert "7 in 30 days 3 by QR code 3 clicks Last click: Nov 23, 2026" in page
+    assert "7 in 30 days 3 by QR code 3 clicks in total Last click: Nov 23, 2026" in page
     assert "3 in 7 days" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
     assert 'href="/ui/links/cat?why=1#why"' in (await browser.get("/ui")).text
@@ -239,7 +239,7 @@ def test_parameters_that_a_form_would_change_stay_in_the_url(query: str) -> None
     ],
 )
 async def test_without_other_tags_the_campaign_becomes_the_tag(
-    browser: httpx.AsyncClient, links: LinkService, campaign: str, typed: str, tags: tuple[str, ...]
+    browser: httpx.AsyncClient, links: Links, campaign: str, typed: str, tags: tuple[str, ...]
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat", utm_campaign=campaign, tags=typed)
-    assert (await links.get(ADMIN, "cat")).tags == tags
+    assert (await links.service.get(ADMIN, "cat")).tags == tags

@@ -140,7 +140,7 @@ async def test_an_invalid_name_for_a_tag_is_shown_in_its_own_form(browser: httpx
     for _ in range(25):  # so that the list offers to select all links that match
         await shorten(browser, "https://example.com/", tags="sale")
     page = await change(browser, "/ui/change?tag=sale", action="rename_tag", tag="a, b", all="yes")
-    [form] = re.findall('(?s)<details class="rename" open>.*?</details>', page.text)
+    [form] = re.findall('(?s)<details class="rename screen" open>.*?</details>', page.text)
     assert 'value="a, b"' in form
     assert "without commas" in form
     assert 'name="all" value="yes" checked' not in page.text

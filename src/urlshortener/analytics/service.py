@@ -51,7 +51,7 @@ _KEYS_PER_STEP = 10_000  # adding up this many numbers blocks other tasks for a 
 _RANKING_LIFETIME = timedelta(minutes=1)
 
 MAX_RANKED_LINKS = 40
-"""How many of the most clicked links can be listed, or ranked by one value. The latter reads all their records."""
+"""How many links a ranking has. It is short, because a filter needs the complete records of these links."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -274,7 +274,8 @@ class AnalyticsService:
     async def top_links(self, period: Period, limit: int) -> Mapping[str, int]:
         """Return how often people followed the most clicked links of the first space, by code, most clicks first.
 
-        The counts are current. If many links were followed, a link may enter the list up to a minute late.
+        The counts are current. If many links were followed, a link may enter the list up to a minute late. The result
+        has at most MAX_RANKED_LINKS links.
         """
         codes = (await self._top_codes(period))[:limit]
         if period.start < self.first_single_day:

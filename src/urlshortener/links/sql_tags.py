@@ -14,8 +14,8 @@ from urlshortener.links.sql_selection import IS_NOT_DELETED
 from urlshortener.links.tags import TagSummary
 
 # Adding up clicks needs two lookups for each link. These limits keep a page of tags fast.
-_MAX_LINKS_OF_TAG = 500
-_MAX_LINKS_OF_ALL_TAGS = 1_000
+_MAX_LINKS_PER_TAG = 500
+_MAX_LINKS_PER_PAGE = 1_000
 
 
 async def read_summaries(database: Database, first: str, limit: int, space: str) -> Sequence[TagSummary]:
@@ -30,13 +30,13 @@ async def read_summaries(database: Database, first: str, limit: int, space: str)
 
 
 def _smallest_tags(sizes: Mapping[str, int]) -> Sequence[str]:
-    names = sorted((name for name, size in sizes.items() if size <= _MAX_LINKS_OF_TAG), key=sizes.__getitem__)
+    names = sorted((name for name, size in sizes.items() if size <= _MAX_LINKS_PER_TAG), key=sizes.__getitem__)
     totals = accumulate(sizes[name] for name in names)
-    return [name for name, total in zip(names, totals, strict=True) if total <= _MAX_LINKS_OF_ALL_TAGS]
+    return [name for name, total in zip(names, totals, strict=True) if total <= _MAX_LINKS_PER_PAGE]
 
 
 def _sizes_statement(database: Database, first: str, limit: int, space: str) -> Select[str, int]:
-    """Select the tags in use, and how many entries each has in the index, up to one more than _MAX_LINKS_OF_TAG.
+    """Select the tags in use, and how many entries each has in the index, up to one more than _MAX_LINKS_PER_TAG.
 
     The statement skips from one name in the index to the next, and usually reads only one link of each tag. Its
     subqueries are scalar, because a database could turn EXISTS into a join that reads all links.
@@ -48,7 +48,7 @@ def _sizes_statement(database: Database, first: str, limit: int, space: str) -> 
     names = names.union_all(select(following).where(names.c.name.is_not(None)))
     entries = select(literal(1)).where(tags.c.tag == names.c.name).correlate(names)
     is_used = entries.where(_visible_code(database, space).is_not(None)).limit(1).scalar_subquery().is_not(None)
-    size = select(func.count()).select_from(entries.limit(_MAX_LINKS_OF_TAG + 1).subquery()).scalar_subquery()
+    size = select(func.count()).select_from(entries.limit(_MAX_LINKS_PER_TAG + 1).subquery()).scalar_subquery()
     return select(names.c.name, size.label("size")).where(is_used).limit(limit)
 
 

@@ -264,7 +264,7 @@ class ClicksReader:
             top_links,
             self._locations.attribution,
             _total_of(breakdown, view.value) if is_shortened else sum(count for _, count in series.buckets),
-            period.end <= self._analytics.today,
+            self._has_ended(period),
             first_day if is_shortened else None,
         )
 
@@ -311,8 +311,11 @@ class ClicksReader:
         if view.value is None:
             return await self._analytics.people_series(subject, interval, period, before=before)
         # Filtered clicks are only stored by day, so a day that has not ended cannot be compared.
-        has_ended = period.end <= self._analytics.today
-        return await self._analytics.value_series(subject, *view.value, period, before=before if has_ended else None)
+        before = before if self._has_ended(period) else None
+        return await self._analytics.value_series(subject, *view.value, period, before=before)
+
+    def _has_ended(self, period: Period) -> bool:
+        return period.end <= self._analytics.today
 
     async def download(
         self, view: View, subject: str | LinkGroup, name: str, content: str, reader_zone: tzinfo

@@ -22,7 +22,7 @@ from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
-_MAX_ADDRESS_LENGTH = 40
+_MAX_ADDRESS_LENGTH = 28
 _TAGS_ON_A_PAGE = 50
 
 

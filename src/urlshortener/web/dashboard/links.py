@@ -214,7 +214,6 @@ class LinkPages:
             deleted=await self._find_deleted(request, principal),
             message=message_of(request.query_params),
             can_restore=request.query_params.get("done") == "delete",
-            is_renaming="rename" in request.query_params,
             links=page.links,
             suggested_tags=common_tags(page.links),
             total=total,

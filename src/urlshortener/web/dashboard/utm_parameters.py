@@ -72,7 +72,7 @@ def add_parameters(url: str, form: Mapping[str, str]) -> str:
 def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
     """Return a URL without its campaign parameters, and these parameters.
 
-    A parameter stays in the URL if it is repeated, or if a form would change it, for example by encoding it differently.
+    A parameter stays in the URL if it is repeated, or if a form would change it, for example its encoding.
     """
     query = urlsplit(url).query
     parts, counts = (
