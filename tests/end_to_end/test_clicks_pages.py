@@ -88,7 +88,7 @@ def test_the_browser_asks_before_unsaved_input_is_discarded(chromium: Browser, s
             page.locator(field).click()
             page.keyboard.type("typed")
             buttons = [page.get_by_role("button", name=name) for name in ("Deutsch", "Sign out")]
-            for way_out in (*buttons, page.get_by_role("link", name="All links")):
+            for way_out in (*buttons, page.get_by_role("link", name="Links", exact=True)):
                 with page.expect_event("dialog"):
                     way_out.click(no_wait_after=True)
                 expect(page.locator(field)).to_have_value("typed")
@@ -180,16 +180,25 @@ def test_a_person_follows_a_campaign_without_javascript(chromium: Browser, syste
         expect(page.get_by_role("heading", level=1)).to_have_text("Poster")
 
 
-def test_the_page_of_all_clicks_leads_to_the_tags_of_the_most_clicked_links(chromium: Browser, system: System) -> None:
-    code = create_link(system, tags=["best seller"])
-    for _ in range(20):  # more than on the links of other tests
-        click(system, code)
-    with new_page(chromium) as page:
+def test_the_links_of_a_campaign_are_created_and_found_on_a_phone(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
-        open_clicks(page, system, f"/ui/links/{code}", 20)
-        page.goto(f"{pages_of(system)}/ui/clicks")
-        page.get_by_role("link", name="best seller").click()
+        page.get_by_label("Shorten a link").fill("example.com/sale")
+        page.get_by_text("Measure a campaign").click()
+        page.get_by_label("Campaign").fill("Best seller")
+        page.get_by_role("button", name="Create the link").click()
+        page.get_by_role("link", name="create a similar link").click()
+        page.get_by_label("Source").fill("poster")
+        page.get_by_role("button", name="Create the link").click()
+        expect(page.get_by_label("New link")).to_contain_text("/sale?utm_source=poster&utm_campaign=Best%20seller")
+        page.get_by_role("link", name="Tags", exact=True).click()
+        page.get_by_role("row", name="best seller 2 0").get_by_role("link").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Clicks on links with the tag “best seller”")
+        page.get_by_text("Rename or delete this tag").click()
+        page.get_by_label("Name of the tag").fill("bargain")
+        page.keyboard.press("Enter")
+        page.get_by_role("button", name="Rename the tag of 2 links").click()
+        expect(page.get_by_text("Renamed the tag of 2 links.")).to_be_visible()
 
 
 def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system: System) -> None:

@@ -311,7 +311,7 @@ def test_on_a_phone_the_navigation_has_one_row_and_a_menu_without_javascript(chr
         assert header is not None and header["height"] < 60
         expect(page.get_by_role("link", name="People")).to_be_hidden()
         page.get_by_role("button", name="Menu").focus()
-        for key in ("Enter", "Tab", "Tab", "Enter"):
+        for key in ("Enter", "Tab", "Tab", "Tab", "Enter"):
             page.keyboard.press(key)
         expect(page.get_by_role("heading", name="People")).to_be_visible()
 
