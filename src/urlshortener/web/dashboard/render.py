@@ -48,13 +48,13 @@ _TYPES = {
     "style.css": "text/css",
     "icon.svg": "image/svg+xml",
 }
-_COMMENTS = {"script.js": rb"(?m)^ *// .*\n", "style.css": rb" ?/\*.*?\*/"}
+_OMITTED = {"script.js": rb"(?m)^ *// .*\n| // .*|^ +", "style.css": rb"(?m) ?/\*.*?\*/|^ +"}
 
 
 def _read_static_file(name: str) -> bytes:
-    """Read a file without its comments, which would add to the size of a first visit."""
+    """Read a file without its comments and indentation, which would add to the size of a first visit."""
     content = resources.files(__package__).joinpath("static", name).read_bytes()
-    return re.sub(_COMMENTS[name], b"", content) if name in _COMMENTS else content
+    return re.sub(_OMITTED[name], b"", content) if name in _OMITTED else content
 
 
 _FILES = {name: _read_static_file(name) for name in _TYPES}
