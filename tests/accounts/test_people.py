@@ -108,8 +108,8 @@ async def test_only_one_of_several_concurrent_changes_of_a_password_succeeds(peo
     await people.accept(await people.invite(ADMIN, ANA.name), PASSWORD)
     tried = [f"battery staple {number}" for number in range(3)]
     changed = await asyncio.gather(*(people.change_password(ANA, PASSWORD, new) for new in tried))
-    assert changed == [await person_with(people, ANA.name, new) for new in tried]
-    assert changed.count(None) == 2
+    assert changed == [await person_with(people, ANA.name, new) is not None for new in tried]
+    assert changed.count(True) == 1
 
 
 @pytest.mark.parametrize("by_invitation", [True, False])

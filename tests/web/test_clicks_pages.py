@@ -113,6 +113,14 @@ async def test_a_filter_applies_to_the_most_clicked_links(
     assert "No clicks match this filter" in text_of(await campaign.get(f"{path}?source=Google"))
 
 
+async def test_a_most_clicked_link_without_a_title_is_shown_with_its_target(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, f"https://example.com/{'long' * 20}?utm_source=mail", code="cat")
+    await stats.record([access_event("cat", 1, clock.at)])
+    assert ">cat · example.com/longlonglonglon...</a>" in (await browser.get("/ui/clicks")).text
+
+
 async def test_the_period_is_kept_while_tags_are_compared(campaign: httpx.AsyncClient) -> None:
     first = await campaign.get("/ui/tags/pets?from=2026-11-20&to=2026-11-22")
     tags = await campaign.get(follow(first, "Choose another tag"))

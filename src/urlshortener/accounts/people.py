@@ -110,25 +110,25 @@ class People:
 
         return await self._database.write(work)
 
-    async def change_password(self, principal: Principal, current: str, new: str) -> UUID | None:
+    async def change_password(self, principal: Principal, current: str, new: str) -> bool:
         """Replace the principal's password, and end all their sessions and invitations.
 
-        Return the id of the person, or None if `current` is wrong. Raises InvalidBody if the new password is too short.
+        Return False if `current` is wrong. Raises InvalidBody if the new password is too short.
         """
         _check_length(new)
         old_hash = await self._password_hash(principal)
         if not await is_correct(current, old_hash):
-            return None
+            return False
         new_hash = await hash_password(new)
         # Do not overwrite a password that was set in the meantime. A repeated transaction may find the new hash.
         is_unchanged = people.c.email == principal.name, people.c.password_hash.in_((old_hash, new_hash))
         change = update(people).where(*is_unchanged).values(password_hash=new_hash).returning(people.c.id)
 
-        async def work(connection: AsyncConnection) -> UUID | None:
-            id_: UUID | None = (await connection.execute(change)).scalar_one_or_none()
+        async def work(connection: AsyncConnection) -> bool:
+            id_ = (await connection.execute(change)).scalar_one_or_none()
             if id_ is not None:
                 await connection.execute(delete(sessions).where(sessions.c.person_id == id_))
-            return id_
+            return id_ is not None
 
         return await self._database.write(work)
 

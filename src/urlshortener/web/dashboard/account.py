@@ -46,14 +46,15 @@ class AccountPage:
 
     async def _change_password(self, request: Request, principal: Principal, form: Mapping[str, str]) -> None:
         """Change the password, or raise InvalidBody. A wrong password counts as a failed sign-in."""
+        current, new = form.get("current", ""), form.get("password", "")
         limits: RequestLimits = request.app.state.limits
         limits.begin_sign_in(request.scope, principal.name)
         try:
-            person_id = await self._people.change_password(principal, form.get("current", ""), form.get("password", ""))
+            is_changed = await self._people.change_password(principal, current, new)
         except (InvalidBody, Unavailable):
             limits.undo_sign_in(request.scope, principal.name)
             raise
-        if person_id is None:
+        if not is_changed:
             raise InvalidBody(Message("This is not your current password."), "current")
         limits.undo_sign_in(request.scope, principal.name)
 

@@ -335,7 +335,7 @@ class ClicksReader:
         else:
             raise NotFound(Message("There is no such table."))
         parts = [name, *(view.value if view.value and content == "clicks" else ()), content]
-        name = f"{'_'.join(map(_in_file_name, parts))}_{clicks.period.start}_{clicks.last_day}.csv"
+        name = f"{'_'.join(map(_safe_name, parts))}_{clicks.period.start}_{clicks.last_day}.csv"
         headers = {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
         return Response(
             _BYTE_ORDER_MARK + to_csv({"items": rows}, [content, "clicks"]), headers=headers, media_type="text/csv"
@@ -349,7 +349,7 @@ def _format_period(period: Period) -> str:
     return Message("%(first)s – %(last)s", first=period.start, last=last_day)
 
 
-def _in_file_name(text: str) -> str:
+def _safe_name(text: str) -> str:
     return "".join(filter(str.isalnum, text))[:40]
 
 

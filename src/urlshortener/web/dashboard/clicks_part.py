@@ -7,6 +7,7 @@ from datetime import tzinfo
 from starlette.requests import Request
 from starlette.responses import Response
 
+from urlshortener.links.link import Link
 from urlshortener.web.dashboard.clicks import Clicks, View
 from urlshortener.web.dashboard.render import html_response, render_text
 
@@ -18,11 +19,11 @@ async def render_clicks(
     zone: tzinfo,
     *,
     target_changes: Mapping[str, int] | None = None,
-    titles: Mapping[str, str] | None = None,
+    links: Mapping[str, Link] | None = None,
 ) -> str:
     """Return the part as HTML, with a hash of its content.
 
-    `target_changes` is the result of `find_target_changes`. `titles` has the names of the most clicked links, by code.
+    `target_changes` is the result of `find_target_changes`. `links` has the most clicked links, by code.
     """
     part = await render_text(
         "clicks.html",
@@ -31,7 +32,7 @@ async def render_clicks(
         explanation=explanation,
         zone=zone,
         target_changes=target_changes or {},
-        titles=titles or {},
+        links=links or {},
     )
     return part + _version(part)
 

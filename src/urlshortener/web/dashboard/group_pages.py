@@ -17,12 +17,10 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ALL_CLICKS, TAGS
 from urlshortener.web.dashboard.clicks import PERIODS, Clicks, ClicksReader, View
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
-from urlshortener.web.dashboard.labels import readable_url
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
-_MAX_ADDRESS_LENGTH = 28
 _TAGS_ON_A_PAGE = 50
 
 
@@ -67,8 +65,8 @@ class GroupPages:
         if content := request.query_params.get("csv"):
             return await self._clicks.download(view, subject, group.tag if group else "all", content, zone)
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
-        titles = {link.code: _name_of(link) for link in await self._find_top_links(principal, clicks)}
-        part = await render_clicks(view, clicks, explanation, zone, titles=titles)
+        links = {link.code: link for link in await self._find_top_links(principal, clicks)}
+        part = await render_clicks(view, clicks, explanation, zone, links=links)
         if is_partial(request):
             return refresh(request, part)
         return await render(
@@ -87,9 +85,3 @@ class GroupPages:
             return []
         codes = tuple(clicks.top_links)
         return (await self._links.list(principal, len(codes), None, LinkFilter(codes=codes))).links
-
-
-def _name_of(link: Link) -> str:
-    """Return the title, or else the code and the beginning of the target."""
-    address = readable_url(link.target.partition("://")[2].partition("?")[0])
-    return link.title or f"{link.code} · {address[:_MAX_ADDRESS_LENGTH]}{'…' if address[_MAX_ADDRESS_LENGTH:] else ''}"

@@ -9,7 +9,7 @@ from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.link import IF_NONE, MERGE, NEVER, UNCHANGED, Change, Link
 from urlshortener.links.service import NewLink
-from urlshortener.links.tags import MAX_TAG_LENGTH, split_tags
+from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters, split_parameters
@@ -48,10 +48,11 @@ def read_new_link(form: Mapping[str, str]) -> NewLink:
 
 
 def _campaign_as_tag(form: Mapping[str, str]) -> list[str]:
-    """Clicks are added up by tag, so a campaign needs one to get a report."""
-    words = " ".join(split_tags(form.get("utm_campaign", ""))).split()
-    name = " ".join(words).lower()[:MAX_TAG_LENGTH]
-    return [name] if name and name.isprintable() else []
+    """Return the campaign in the form as a list of one tag. The list is empty if that tag would be invalid."""
+    try:
+        return [normalise_tag(" ".join(split_tags(form.get("utm_campaign", "")))[:MAX_TAG_LENGTH])]
+    except InvalidRequest:
+        return []
 
 
 def target_of(form: Mapping[str, str]) -> str:

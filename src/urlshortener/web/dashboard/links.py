@@ -85,8 +85,8 @@ class LinkPages:
 
         The query parameter `like` has the code of a link with which to fill the form.
         """
-        model = await self._find_link(request, principal, "like")
-        return await self._list_page(request, principal, similar_link_form(model) if model else {})
+        existing = await self._find_link(request, principal, "like")
+        return await self._list_page(request, principal, similar_link_form(existing) if existing else {})
 
     async def create(self, request: Request, principal: Principal) -> Response:
         """Create a link. After an error, show the form again with everything that was typed.

@@ -75,10 +75,8 @@ def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
     A parameter stays in the URL if it is repeated, or if a form would change it, for example its encoding.
     """
     query = urlsplit(url).query
-    parts, counts = (
-        query.replace("+", "%20").split("&"),
-        Counter(name for name, _ in parse_qsl(query, keep_blank_values=True)),
-    )
+    parts = query.replace("+", "%20").split("&")
+    counts = Counter(name for name, _ in parse_qsl(query, keep_blank_values=True))
     found = {
         name: value
         for name, value in parameters_of(url).items()
