@@ -101,7 +101,7 @@ async def test_a_healthy_system_has_no_errors_and_the_count_of_a_link_is_explain
         assert code == 0, text
         assert has(text, "ok", "PostgreSQL", "primary") and has(text, "ok", "RabbitMQ", "answers")
         assert has(text, "ok", "queue access_logs", "0 messages, 1 consumers")
-        assert has(text, "ok", "Redis", "master") and has(text, "ok", "reconciliation")
+        assert has(text, "ok", "Redis", "master") and has(text, "ok", "missing clicks")
         assert has(text, "ok", "count of cat", "no accesses; the link exists")
         assert has(text, "ok", "count of cat", "nobody has followed this link yet")
         assert has((await examine(environment, "dog"))[0], "ERROR", "count of dog", "no link has this code")
@@ -184,7 +184,7 @@ async def test_problems_of_redis_and_missing_counts_are_reported(
         redis_server.ask("CONFIG", "SET", "maxmemory", "0")
     assert code == 1
     assert has(text, "ERROR", "may evict counts") and has(text, "ERROR", "has no append-only file")
-    assert has(text, "ERROR", "9 accesses that were recorded more than a minute ago are not counted")
+    assert has(text, "ERROR", "9 clicks that were recorded more than a minute ago are not counted")
     assert has(text, "note", "count of cat", "may delay counting")
 
 
@@ -212,7 +212,7 @@ async def test_the_spool_is_checked(environment: dict[str, str], tmp_path: Path)
     for spool in (alive, dead):
         await spool.append("cat", datetime.now(UTC), None, None, None, None)
     text, _ = await examine(environment)
-    assert has(text, "ok", "spool", "in 2 epochs") and not has(text, "ERROR", "spool")
+    assert has(text, "ok", "spool", "the oldest file was last written") and not has(text, "ERROR", "spool")
 
     dead._own.release()
     (folder / "quarantine").mkdir()
@@ -262,7 +262,7 @@ async def test_a_running_service_continues_while_a_check_blocks(
     async def block(_: Settings) -> list[Finding]:
         return [ok("test", "the service continued" if has_continued.wait(10) else "the service waited")]
 
-    monkeypatch.setattr(doctor, "_CHECKS", {"test": block, "reconciliation": block})
+    monkeypatch.setattr(doctor, "_CHECKS", {"test": block, "missing clicks": block})
     settings = Settings.read({"DATA_DIR": str(tmp_path)})
     analytics = backends.open_analytics(settings)
     examining = asyncio.create_task(doctor.examine_running(settings, "run", analytics))
@@ -270,7 +270,7 @@ async def test_a_running_service_continues_while_a_check_blocks(
     has_continued.set()
     assert [finding.description for finding in await examining] == [
         "the service continued",
-        "every access that was recorded more than a minute ago is counted",
+        "none: every click that was recorded more than a minute ago is counted",
     ]
     await analytics.close()
 
@@ -278,7 +278,7 @@ async def test_a_running_service_continues_while_a_check_blocks(
 async def test_the_page_waits_long_enough_for_a_public_url_that_does_not_answer(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(doctor, "_CHECKS", {"PUBLIC_URL": check_public_url, "reconciliation": check_public_url})
+    monkeypatch.setattr(doctor, "_CHECKS", {"PUBLIC_URL": check_public_url, "missing clicks": check_public_url})
     async with await asyncio.start_server(lambda *_: None, "127.0.0.1", 0) as server:
         url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
         settings = Settings.read({"PUBLIC_URL": url, "DATA_DIR": str(tmp_path)})

@@ -143,7 +143,7 @@ def _check_read_host(host: "DatabaseHost") -> Finding:
 async def check_events(settings: Settings) -> list[Finding]:
     """Check the hosts in EVENTS_URL, and the queue."""
     if settings.events_url.scheme == "in-process":
-        return [ok(Message("events"), Message("read directly from the spool, without a broker"))]
+        return [ok(Message("events"), Message("this process counts the clicks itself, without a broker"))]
     hosts = await backends.inspect_brokers(settings)
     working = [host for host in hosts if not host.away and not host.difference]
     findings = []
@@ -211,13 +211,7 @@ async def check_spool(settings: Settings) -> list[Finding]:
         if spool.bytes
         else ""
     )
-    description = plural(
-        "%(bytes)s bytes in %(num)s epoch%(age)s",
-        "%(bytes)s bytes in %(num)s epochs%(age)s",
-        spool.epochs,
-        bytes=spool.bytes,
-        age=age,
-    )
+    description = Message("keeps clicks until they are processed: %(bytes)s bytes%(age)s", bytes=spool.bytes, age=age)
     findings = [ok(subject, description)]
     if spool.bytes > _NEARLY_FULL * settings.spool_max_bytes or spool.free_bytes < settings.spool_max_bytes // 100:
         size = Message(
@@ -247,7 +241,7 @@ async def check_spool(settings: Settings) -> list[Finding]:
 async def check_analytics(settings: Settings) -> list[Finding]:
     """Check the hosts in STATS_URL."""
     if settings.stats_url.scheme == "sqlite":
-        return [_check_file(Message("analytics"), settings.stats_url.path)]
+        return [_check_file(Message("counts"), settings.stats_url.path)]
     hosts, sentinels = await backends.inspect_redis(settings)
     findings = _check_sentinels(sentinels)
     masters = [host for host in hosts if host.role == "master"]
@@ -324,14 +318,18 @@ async def check_reconciliation(settings: Settings) -> list[Finding]:
 
 def describe_gaps(gaps: Sequence[Gap]) -> list[Finding]:
     """Report how many accesses were recorded but not counted."""
-    subject = Message("reconciliation")
+    subject = Message("missing clicks")
     missing = sum(gap.missing for gap in gaps)
     if not missing:
-        return [ok(subject, Message("every access that was recorded more than a minute ago is counted"))]
+        return [ok(subject, Message("none: every click that was recorded more than a minute ago is counted"))]
     advice = Message(
         "`urlshortener reconcile` shows where and when they were recorded. docs/operations.md explains what to do."
     )
-    description = Message("%(count)s accesses that were recorded more than a minute ago are not counted", count=missing)
+    description = plural(
+        "%(num)s click that was recorded more than a minute ago is not counted",
+        "%(num)s clicks that were recorded more than a minute ago are not counted",
+        missing,
+    )
     return [error(subject, description, advice)]
 
 

@@ -24,6 +24,7 @@ from urlshortener.settings import Settings
 
 _MAX_SECONDS = 15.0
 _MAX_SECONDS_ON_PAGE = 5.0
+_MISSING_CLICKS = Message("missing clicks")
 
 Check = Callable[[Settings], Awaitable[list[Finding]]]
 
@@ -35,8 +36,8 @@ _CHECKS: Mapping[str, Check] = {
     Message("links"): checks.check_links,
     Message("events"): checks.check_events,
     Message("spool"): checks.check_spool,
-    Message("analytics"): checks.check_analytics,
-    Message("reconciliation"): checks.check_reconciliation,
+    Message("counts"): checks.check_analytics,
+    _MISSING_CLICKS: checks.check_reconciliation,
 }
 
 
@@ -67,12 +68,12 @@ async def examine_running(settings: Settings, command: str, analytics: Analytics
         return checks.describe_gaps(await analytics.find_gaps())
 
     selected = {**_CHECKS}
-    del selected["reconciliation"]
+    del selected[_MISSING_CLICKS]
     if command == "analytics":
         del selected["spool"]  # only machines with shortener-service have a spool
     return [
         *await _in_thread(_run_checks(selected, settings, _MAX_SECONDS_ON_PAGE)),
-        *await _run_checks({Message("reconciliation"): check_reconciliation}, settings, _MAX_SECONDS_ON_PAGE),
+        *await _run_checks({_MISSING_CLICKS: check_reconciliation}, settings, _MAX_SECONDS_ON_PAGE),
     ]
 
 
