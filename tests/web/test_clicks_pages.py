@@ -1,7 +1,9 @@
 """The clicks on all links and on the links with a tag, and the refreshes of open pages."""
 
 import asyncio
+import csv
 import html
+import io
 import re
 from datetime import date, timedelta
 
@@ -14,10 +16,10 @@ from tests.web.test_list_changes import hidden_fields
 from urlshortener.analytics import link_groups
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention
-from urlshortener.analytics.day_record import ALL_LINKS
+from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.links import sql_tags
-from urlshortener.web.dashboard import clicks, group_pages
+from urlshortener.web.dashboard import clicks, clicks_by_link, group_pages
 
 REFRESH = {"HX-Request": "true"}
 
@@ -236,6 +238,57 @@ async def test_a_period_includes_the_clicks_that_are_too_old_for_the_graph(
         assert figures(filtered)["Clicks by people"] == "5"
         assert "The graph has no clicks before Sep 1, 2026" in text_of(filtered)
     assert "The graph has no clicks before" not in text_of(await browser.get(path))
+
+
+async def download_by_link(browser: httpx.AsyncClient, path: str) -> list[dict[str, str]]:
+    table = await browser.get(follow(await browser.get(path), "clicks by link and day[^<]*"))
+    return list(csv.DictReader(io.StringIO(table.content.decode("utf-8-sig"))))
+
+
+@pytest.mark.parametrize(
+    ("path", "codes"), [("/ui/clicks", ["fox", "dog", "cat"]), ("/ui/tags/spring%20sale", ["dog", "cat"])]
+)
+async def test_clicks_can_be_downloaded_by_link_and_day(
+    campaign: httpx.AsyncClient,
+    stats: SqliteAnalytics,
+    clock: Clock,
+    monkeypatch: pytest.MonkeyPatch,
+    path: str,
+    codes: list[str],
+) -> None:
+    monkeypatch.setattr(clicks_by_link, "_LINKS_PER_STEP", 1)
+    await stats.record(
+        [access_event("dog", 500, clock.at, via="qr"), access_event("dog", 501, clock.at, user_agent="curl/8")]
+    )
+    path += "?from=2026-11-22&to=2026-11-23"
+    rows = await download_by_link(campaign, path)
+    assert [row["code"] for row in rows] == codes
+    dog = {"code": "dog", "title": "The dog", "url": "https://example.com/", "tags": "pets, spring sale"}
+    assert rows[-2] == {**dog, "clicks": "5", "2026-11-22": "2", "2026-11-23": "3"}
+    assert str(sum(int(row["clicks"]) for row in rows)) == figures(await campaign.get(path))["Clicks by people"]
+    filtered = await download_by_link(campaign, f"{path}&source=QR+code")
+    assert filtered == [{**dog, "clicks": "1", "2026-11-22": "0", "2026-11-23": "1"}]
+
+
+async def test_the_download_by_link_has_a_column_for_each_merged_month(
+    campaign: httpx.AsyncClient, archive: DayArchive, clock: Clock
+) -> None:
+    for day in (date(2026, 3, 5), date(2026, 3, 9), date(2026, 10, 2)):
+        await archive.save(day_number(day), {"cat": {"8c": 20}, TOP_LINKS: {"7cat": 20}})
+    await archive.clean_up(clock.at.date(), RETENTION)
+    cat = (await download_by_link(campaign, "/ui/clicks?period=12m"))[0]
+    assert (cat["clicks"], cat["2026-03"], cat["2026-04"], cat["2026-10-02"]) == ("69", "40", "0", "20")
+
+
+async def test_the_download_by_link_has_no_formulas_and_no_details_of_deleted_links(
+    campaign: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(campaign, "https://example.com/", code="owl", title="=1+1", tags="@sum")
+    await stats.record([access_event("owl", 500, clock.at)])
+    await campaign.post("/ui/links/fox", data={"delete": "yes"})
+    fox, *_, owl = await download_by_link(campaign, "/ui/clicks")
+    assert (owl["title"], owl["tags"]) == ("'=1+1", "'@sum")
+    assert (fox["code"], fox["title"], fox["url"], fox["clicks"]) == ("fox", "", "", "27")
 
 
 async def test_a_page_says_if_a_tag_has_too_many_links(

@@ -70,6 +70,10 @@ def in_space(name: str, space: str) -> str:
     return f"{name}:{space}" if space else name
 
 
+def clicks_by_people(record: DayRecord) -> int:
+    return record.get(CLICKS, 0) - record.get(BOTS, 0)
+
+
 def quarter_hour_keys(quarter_hour: int, day: int, *, is_bot: bool) -> list[str]:
     """The keys to increment for a click. Both arguments are counted from 1970-01-01 00:00 UTC."""
     number = quarter_hour - QUARTER_HOURS_PER_DAY * day

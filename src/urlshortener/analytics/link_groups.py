@@ -18,6 +18,7 @@ from urlshortener.analytics.day_record import (
     DayClicks,
     DayRecord,
     add_numbers,
+    clicks_by_people,
     merge,
     only_quarter_hours,
     subtract_numbers,
@@ -103,7 +104,7 @@ class _LinkChanges:
         if total.detail is Detail.TOTALS:
             return _only_totals(numbers)
         kept = compress(chain(total.by_link, repeat(0)), self._is_kept)  # `by_link` may lack zeros at its end
-        return DaySum(numbers, total.detail, (*kept, *map(_clicks_by_people, added)))
+        return DaySum(numbers, total.detail, (*kept, *map(clicks_by_people, added)))
 
 
 class LinkGroups:
@@ -331,8 +332,4 @@ async def _add_up(records: Sequence[DayRecord], detail: Detail) -> DaySum:
         if position % _RECORDS_PER_STEP == 0:
             await asyncio.sleep(0)  # so that other tasks can run in between
         add_numbers(total, record)
-    return DaySum({**merge([total]), **only_quarter_hours(total)}, detail, tuple(map(_clicks_by_people, records)))
-
-
-def _clicks_by_people(record: DayRecord) -> int:
-    return record.get(CLICKS, 0) - record.get(BOTS, 0)
+    return DaySum({**merge([total]), **only_quarter_hours(total)}, detail, tuple(map(clicks_by_people, records)))

@@ -20,6 +20,7 @@ from urlshortener.analytics.day_record import (
     DayClicks,
     DayRecord,
     add_numbers,
+    clicks_by_people,
     in_space,
     quarter_hours,
     sum_records,
@@ -300,14 +301,26 @@ class AnalyticsService:
         Only the MAX_RANKED_LINKS links with the most clicks of any value are considered.
         """
         codes = list(await (self.top_links_of(group, period, MAX_RANKED_LINKS) if group else self._top_codes(period)))
-        key, days = _value_key(dimension, value), period.day_numbers
+        found = await self.clicks_by_link_and_day(codes, period, (dimension, value))
+        clicks = Counter({code: sum(by_day.values()) for code, by_day in found.items()})
+        return {code: count for code, count in clicks.most_common(limit) if count}
+
+    async def clicks_by_link_and_day(
+        self, codes: Sequence[str], period: Period, value: tuple[str, str] | None = None
+    ) -> Mapping[str, Mapping[int, int]]:
+        """Return the clicks by people on a few links, by code and day number. Days without a record are left out.
+
+        A merged month is listed as its first day. `value` is a dimension and one of its values, such as a country.
+        If it is given, only these clicks are counted.
+        """
+        days, key = period.day_numbers, value and _value_key(*value)
         open_days = await self._repository.records_by_day(codes, days[0], days[-1])
         archived = await self._archive.find(codes, days[0], days[-1])  # last, because days are moved to the archive
-        clicks = Counter[str]()
+        clicks = {code: Counter[int]() for code in codes}
         for code in codes:
-            records = _combine(open_days.get(code, {}), archived.get(code, []))
-            clicks[code] = sum(record.get(key, 0) for _, record in records)
-        return {code: count for code, count in clicks.most_common(limit) if count}
+            for day, record in _combine(open_days.get(code, {}), archived.get(code, [])):
+                clicks[code][day] += record.get(key, 0) if key else clicks_by_people(record)
+        return clicks
 
     async def _top_codes(self, period: Period) -> Sequence[str]:
         """Return the most clicked codes. A large ranking is cached, because open pages request it every few seconds."""
@@ -474,7 +487,7 @@ class AnalyticsService:
         days = [day_number(start.astimezone(self.zone).date()) for start in buckets.starts[:-1]]
         whole_days = range(days[0], days[-1] + 1) if days else range(0)
         records = await self._groups.days(code, whole_days, day_number(self.today), Detail.TOTALS)
-        clicks = [records[day].get(CLICKS, 0) - records[day].get(BOTS, 0) for day in days]
+        clicks = [clicks_by_people(records[day]) for day in days]
         return [*zip(buckets.starts, clicks, strict=False), (last, sum(rest.values()))]
 
     async def _count(self, code: str, interval: Interval, buckets: Buckets, zone: tzinfo, *, compare: bool) -> Series:
@@ -562,5 +575,5 @@ def _incomplete_days(records: Iterable[tuple[int, DayRecord]]) -> Sequence[date]
     missing = Counter[int]()
     for day, record in records:
         sources = sum(clicks for key, clicks in record.items() if key[0] == "0" and len(key) > 1)
-        missing[day] += record.get(CLICKS, 0) - record.get(BOTS, 0) - sources
+        missing[day] += clicks_by_people(record) - sources
     return sorted(date_of(day) for day, clicks in missing.items() if clicks > 0)

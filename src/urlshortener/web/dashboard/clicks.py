@@ -230,7 +230,7 @@ class ClicksReader:
 
         Raises InvalidParameter for dates that are in the future or whose counts have been deleted.
         """
-        period, before = self._periods(view, subject)
+        period, before = self.periods(view, subject)
         try:
             async with asyncio.timeout(_MAX_SECONDS):
                 return await self._read(view, subject, period, before)
@@ -282,8 +282,8 @@ class ClicksReader:
         """Return the first day that the graph can show. Earlier clicks are only kept as sums."""
         return self._analytics.first_series_day if view.value is None else self._analytics.first_single_day
 
-    def _periods(self, view: View, subject: str | LinkGroup) -> tuple[Period, Period | None]:
-        """The period of a view, and the one to compare it with."""
+    def periods(self, view: View, subject: str | LinkGroup) -> tuple[Period, Period | None]:
+        """Return the period of a view, and the one to compare it with. Raises InvalidParameter like `read`."""
         if view.dates is None:
             start, days = _days_of(view.period, self._analytics.today)
             period = self._analytics.period(start)
@@ -335,11 +335,14 @@ class ClicksReader:
         else:
             raise NotFound(Message("There is no such table."))
         parts = [name, *(view.value if view.value and content == "clicks" else ()), content]
-        name = f"{'_'.join(map(_safe_name, parts))}_{clicks.period.start}_{clicks.last_day}.csv"
-        headers = {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
-        return Response(
-            _BYTE_ORDER_MARK + to_csv({"items": rows}, [content, "clicks"]), headers=headers, media_type="text/csv"
-        )
+        return csv_download(to_csv({"items": rows}, [content, "clicks"]), parts, clicks.period)
+
+
+def csv_download(table: str, name_parts: Sequence[str], period: Period) -> Response:
+    """Send a table as a file. Its name consists of `name_parts` and the dates of the period."""
+    name = f"{'_'.join(map(_safe_name, name_parts))}_{period.start}_{period.end - _DAY}.csv"
+    headers = {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
+    return Response(_BYTE_ORDER_MARK + table, headers=headers, media_type="text/csv")
 
 
 def _format_period(period: Period) -> str:

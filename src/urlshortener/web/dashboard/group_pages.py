@@ -15,7 +15,8 @@ from urlshortener.links.service import LinkService
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ALL_CLICKS, TAGS
-from urlshortener.web.dashboard.clicks import PERIODS, Clicks, ClicksReader, View
+from urlshortener.web.dashboard.clicks import PERIODS, Clicks, ClicksReader, View, csv_download
+from urlshortener.web.dashboard.clicks_by_link import clicks_by_link
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
@@ -62,8 +63,13 @@ class GroupPages:
     async def _show(self, request: Request, principal: Principal, view: View, group: LinkGroup | None) -> Response:
         """Return the page, a CSV file, or only the clicks for a page that is open."""
         subject, zone = group or ALL_LINKS, reader_zone(request)
-        if content := request.query_params.get("csv"):
-            return await self._clicks.download(view, subject, group.tag if group else "all", content, zone)
+        content, name = request.query_params.get("csv"), group.tag if group else "all"
+        if content == "links":
+            period, _ = self._clicks.periods(view, subject)
+            table = await clicks_by_link(self._analytics, self._links, principal, group, period, view.value)
+            return csv_download(table, [name, *(view.value or ()), content], period)
+        if content:
+            return await self._clicks.download(view, subject, name, content, zone)
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
         links = {link.code: link for link in await self._find_top_links(principal, clicks)}
         part = await render_clicks(view, clicks, explanation, zone, links=links)

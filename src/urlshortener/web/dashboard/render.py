@@ -17,6 +17,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Route
 
+from urlshortener.analytics.link_groups import MAX_LINKS
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidParameter, NotFound
@@ -207,6 +208,7 @@ _TEMPLATES.globals |= {
     "calendar_periods": calendar_periods,
     "readable_url": readable_url,
     "is_loopback": is_loopback,
+    "max_group_links": MAX_LINKS,
     "max_ranked_links": MAX_RANKED_LINKS,
     "languages": LANGUAGES,
     "dimension_names": DIMENSION_NAMES,
