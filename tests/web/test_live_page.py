@@ -37,6 +37,19 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     assert "No clicks had to wait" not in page
 
 
+async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
+    await stats.record([access_event("cat", 0, clock.at)])
+    assert "Open a short link" in text_of(await browser.get("/ui/live"))
+    await stats.record([access_event("cat", number, clock.at) for number in (1, 2)])
+    assert "2 clicks were counted." in text_of(await browser.get("/ui/live"))
+    clock.advance(hours=15)  # past midnight
+    page = text_of(await browser.get("/ui/live"))
+    assert "Counted0" in page and "2 clicks were counted." in page
+
+
 async def test_only_the_systems_are_shown_while_sessions_cannot_be_checked(
     browser: httpx.AsyncClient, sessions: Sessions, monkeypatch: pytest.MonkeyPatch
 ) -> None:

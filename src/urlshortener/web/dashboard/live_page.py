@@ -5,6 +5,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
+from itertools import pairwise
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -35,6 +36,17 @@ class LiveCounts:
         return None if self.waiting is None else self.counted + self.waiting
 
 
+@dataclass(frozen=True, slots=True)
+class _Sample:
+    loop_time: float
+    counted: int
+    waiting: int
+
+    def position(self, loop_time: float) -> int:
+        """Return its position in a graph that ends at `loop_time`. It is negative if the sample is too old."""
+        return _SHOWN_SECONDS - 1 - int(max(0, loop_time - self.loop_time))
+
+
 class LivePage:
     """Reads the counts at most once a second, however many people look at the page.
 
@@ -55,7 +67,7 @@ class LivePage:
         self._reading: asyncio.Future[None] | None = None
         self._read_at = float("-inf")
         self._counts: LiveCounts | None = None
-        self._waiting = deque[tuple[float, int]]()
+        self._samples = deque[_Sample]()  # of the last minute
         self._unknown_at = float("-inf")  # the last time at which the number of waiting clicks was unknown
 
     async def show(self, request: Request, principal: Principal) -> Response:
@@ -69,16 +81,15 @@ class LivePage:
         if self._reading is None or (self._reading.done() and loop_time - self._read_at > _KEPT_SECONDS):
             self._reading, self._read_at = asyncio.ensure_future(self._read(loop_time)), loop_time
         await asyncio.shield(self._reading)
-        recent = self._by_second(loop_time)
-        highest = max(recent)
+        counted, waiting = self._counted_by_second(loop_time), self._waiting_by_second(loop_time)
         return await render(
             "live.html",
             counts=self._counts,
             systems=self._by_name(self._explainer.states()),
-            path=bars(recent, highest),
-            width=_SHOWN_SECONDS,
+            counted=counted,
+            waiting=waiting,
+            bars=bars,
             height=HEIGHT,
-            highest=highest,
             is_incomplete=loop_time - self._unknown_at < _SHOWN_SECONDS,
             zone=reader_zone(request),
         )
@@ -89,7 +100,7 @@ class LivePage:
         It contains only the states of the systems, which /ready also shows to everybody.
         """
         states = {**self._explainer.states(), "links": "unavailable"}
-        return await render("live.html", counts=None, path=None, systems=self._by_name(states))
+        return await render("live.html", counts=None, waiting=None, systems=self._by_name(states))
 
     def _by_name(self, states: Mapping[str, str]) -> Mapping[str, str]:
         return {name: states[key] for key, name in self._systems.items() if key in states}
@@ -104,18 +115,26 @@ class LivePage:
         if waiting is None:
             self._unknown_at = loop_time
         self._counts = LiveCounts(self._now(), counted, waiting)
-        self._waiting.append((loop_time, waiting or 0))
-        while self._waiting[0][0] < loop_time - _SHOWN_SECONDS:
-            self._waiting.popleft()
+        self._samples.append(_Sample(loop_time, counted, waiting or 0))
+        while self._samples[0].loop_time < loop_time - _SHOWN_SECONDS:
+            self._samples.popleft()
 
-    def _by_second(self, loop_time: float) -> list[int]:
+    def _counted_by_second(self, loop_time: float) -> list[int]:
+        """Return how much the count has grown in each of the last seconds, compared with the previous sample."""
+        counts = [0] * _SHOWN_SECONDS
+        for before, sample in pairwise(self._samples):
+            if (position := sample.position(loop_time)) >= 0:
+                counts[position] += max(0, sample.counted - before.counted)  # the count restarts at midnight
+        return counts
+
+    def _waiting_by_second(self, loop_time: float) -> list[int]:
         """Return the number of waiting clicks in each of the last seconds.
 
         This process has no sample for a second in which another replica answered the request. The previous sample is
         used instead.
         """
         counts = [0] * _SHOWN_SECONDS
-        for at, waiting in self._waiting:
-            first = max(0, _SHOWN_SECONDS - 1 - int(loop_time - at))
-            counts[first:] = [waiting] * (_SHOWN_SECONDS - first)
+        for sample in self._samples:
+            first = max(0, sample.position(loop_time))
+            counts[first:] = [sample.waiting] * (_SHOWN_SECONDS - first)
         return counts
