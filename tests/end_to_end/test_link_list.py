@@ -122,8 +122,8 @@ def test_a_campaign_is_added_to_the_target_and_offered_again(chromium: Browser, 
     with new_page(chromium) as page:
         sign_in(page, system)
         page.get_by_text("Measure a campaign").click()
-        page.get_by_label("Source").fill("news & more")
-        page.get_by_label("Campaign").fill("spring")
+        page.get_by_label("Campaign source").fill("news & more")
+        page.get_by_label("Campaign name").fill("spring")
         page.get_by_label("Shorten a link").fill("https://example.com/?a=%20#top")
         shown = page.get_by_text("The short link will lead to").locator("b").inner_text()
         page.keyboard.press("Enter")
@@ -132,7 +132,7 @@ def test_a_campaign_is_added_to_the_target_and_offered_again(chromium: Browser, 
         page.get_by_label("Shorten a link").fill(TARGET)
         page.get_by_text("Measure a campaign").click()
         page.get_by_role("button", name="news & more · spring").click()
-        expect(page.get_by_label("Source")).to_have_value("news & more")
+        expect(page.get_by_label("Campaign source")).to_have_value("news & more")
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
 
 

@@ -13,11 +13,11 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 
 PARAMETERS = {
-    "utm_source": (Message("Source"), "newsletter"),
-    "utm_medium": (Message("Medium"), "email"),
-    "utm_campaign": (Message("Campaign"), Message("spring-sale")),
-    "utm_term": (Message("Term"), ""),
-    "utm_content": (Message("Content"), ""),
+    "utm_source": (Message("Campaign source"), "newsletter"),
+    "utm_medium": (Message("Campaign medium"), "email"),
+    "utm_campaign": (Message("Campaign name"), Message("spring-sale")),
+    "utm_term": (Message("Campaign term"), ""),
+    "utm_content": (Message("Campaign content"), ""),
 }
 """The label and an example for each parameter."""
 
