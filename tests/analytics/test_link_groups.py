@@ -1,5 +1,6 @@
 """The sums of the clicks on the links with a tag, with real databases."""
 
+import asyncio
 import random
 from collections import Counter
 from collections.abc import AsyncIterator, Mapping
@@ -24,6 +25,7 @@ from urlshortener.analytics.tag_sums import Detail, Sums, TagSums
 from urlshortener.database.base import Database
 from urlshortener.database.schema import links, tag_sums
 from urlshortener.errors import StoreUnavailable
+from urlshortener.links import tagged_links
 from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.links.tagged_links import TaggedLinks
 from urlshortener.messages import Message
@@ -123,6 +125,22 @@ async def zoo(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytes
     yield zoo
     await zoo.stats.close()
     await database.close()
+
+
+async def test_the_largest_tags_are_found_in_several_steps(zoo: Zoo, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tagged_links, "_TAGS_PER_STEP", 2)
+    await zoo.set_tags("cat", "a", "b", "pets", "z", "福袋")
+    await zoo.set_tags("dog", "c", "pets", "福袋")
+    assert await zoo.index.count_by_tag(2) == {"pets": 2, "福袋": 2}
+    assert len(await zoo.index.count_by_tag(100)) == 6
+
+
+async def test_the_job_does_not_wait_an_hour_after_a_failure(zoo: Zoo, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(maintenance, "_FIRST_SUM_SECONDS", 0)
+    monkeypatch.setattr(maintenance, "_RETRY_SUM_SECONDS", 0)
+    outcomes = [StoreUnavailable("The database is busy."), RuntimeError("second attempt")]
+    with patch.object(zoo.index, "count_by_tag", side_effect=outcomes), pytest.raises(RuntimeError, match="second"):
+        await asyncio.wait_for(maintenance.store_tag_sums_regularly(zoo.groups, zoo.now.date, RETENTION), 10)
 
 
 @pytest.mark.parametrize("is_archived", [False, True])

@@ -202,6 +202,9 @@ class FakeLinkRepository:
     async def tag_summaries(self, first: str, limit: int, *, space: str = "") -> Sequence[TagSummary]:
         raise NotImplementedError
 
+    async def tag_sizes(self, first: str, limit: int, *, space: str = "") -> Mapping[str, int]:
+        raise NotImplementedError
+
     async def created_tags(self, *, space: str = "") -> Sequence[str]:
         raise NotImplementedError
 

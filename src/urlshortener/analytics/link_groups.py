@@ -44,7 +44,7 @@ class TagIndex(Protocol):
     """Finds the links of the first space by their tags. Deleted links are left out. Raises StoreUnavailable."""
 
     async def count_by_tag(self, limit: int) -> Mapping[str, int]:
-        """Return the number of links for each of the most used tags."""
+        """Estimate the number of links for each of the most used tags. The estimate may include deleted links."""
         ...
 
     async def find_codes(self, tag: str, limit: int) -> Sequence[str]:

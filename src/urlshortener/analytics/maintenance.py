@@ -24,6 +24,7 @@ _CLEAN_UP_SECONDS = 300.0
 _ARCHIVE_SECONDS = 3600.0
 _FIRST_SUM_SECONDS = 30.0  # right after the start, filling the link cache is more urgent
 _SUM_SECONDS = 3600.0
+_RETRY_SUM_SECONDS = 60.0  # without the sums, the page of a large tag takes up to a second
 _PAUSE_BETWEEN_TAGS_SECONDS = 0.05
 _SAVE_SECONDS = 60.0
 _LINKS_PER_STEP = 500  # a step of this size blocks other tasks for a few milliseconds
@@ -78,7 +79,9 @@ async def store_tag_sums_regularly(groups: LinkGroups, today: Callable[[], date]
             await store_tag_sums(groups, today, retention)
         except Unavailable:
             LOG.info("tag_sums_postponed")
-        await asyncio.sleep(_SUM_SECONDS)
+            await asyncio.sleep(_RETRY_SUM_SECONDS)
+        else:
+            await asyncio.sleep(_SUM_SECONDS)
 
 
 async def store_tag_sums(groups: LinkGroups, today: Callable[[], date], retention: Retention) -> None:

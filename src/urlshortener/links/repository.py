@@ -161,6 +161,13 @@ class LinkRepository(Protocol):
         """
         ...
 
+    async def tag_sizes(self, first: str, limit: int, *, space: str = "") -> Mapping[str, int]:
+        """Return the same tags as `tag_summaries`, each with an estimate of its number of links.
+
+        The estimate stops at 501. It may include deleted links, and links of other spaces.
+        """
+        ...
+
     async def created_tags(self, *, space: str = "") -> Sequence[str]:
         """Return the tags that were stored with `create_tag`, sorted by name."""
         ...

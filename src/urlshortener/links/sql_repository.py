@@ -34,7 +34,7 @@ from urlshortener.links.sql_changes import lock_links, tag_counts_statement, wri
 from urlshortener.links.sql_history import read_history, record_changes
 from urlshortener.links.sql_lists import SqlLinkLists
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE, FilterConditions
-from urlshortener.links.sql_tags import delete_tag, insert_tag, read_summaries, read_tags
+from urlshortener.links.sql_tags import delete_tag, insert_tag, read_sizes, read_summaries, read_tags
 from urlshortener.links.tags import TagSummary
 from urlshortener.links.target_url import is_safe_location
 from urlshortener.messages import Message
@@ -397,6 +397,9 @@ class SqlLinkRepository:
 
     async def tag_summaries(self, first: str, limit: int, *, space: str = "") -> Sequence[TagSummary]:
         return await read_summaries(self._database, first, limit, space)
+
+    async def tag_sizes(self, first: str, limit: int, *, space: str = "") -> Mapping[str, int]:
+        return await read_sizes(self._database, first, limit, space)
 
     async def page(
         self, limit: int, after: PageCursor | None = None, selection: LinkFilter = ALL, sort: str = CREATED

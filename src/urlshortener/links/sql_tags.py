@@ -20,13 +20,18 @@ _MAX_LINKS_PER_PAGE = 1_000
 
 async def read_summaries(database: Database, first: str, limit: int, space: str) -> Sequence[TagSummary]:
     """Implements `LinkRepository.tag_summaries`."""
-    rows = await database.read_slowly(partial(fetch_all, statement=_sizes_statement(database, first, limit, space)))
-    sizes: dict[str, int] = {row.name: row.size for row in rows}
+    sizes = await read_sizes(database, first, limit, space)
     summaries = {name: TagSummary(name) for name in sorted(sizes)}
     if small := _smallest_tags(sizes):
         totals = await database.read_slowly(partial(fetch_all, statement=_totals_statement(database, small, space)))
         summaries |= {name: TagSummary(name, count, int(clicks)) for name, count, clicks in totals}
     return list(summaries.values())
+
+
+async def read_sizes(database: Database, first: str, limit: int, space: str) -> Mapping[str, int]:
+    """Implements `LinkRepository.tag_sizes`."""
+    rows = await database.read_slowly(partial(fetch_all, statement=_sizes_statement(database, first, limit, space)))
+    return {row.name: row.size for row in rows}
 
 
 def _smallest_tags(sizes: Mapping[str, int]) -> Sequence[str]:
