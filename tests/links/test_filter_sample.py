@@ -1,11 +1,17 @@
 """A sample of links shows in which periods to search, and which terms to look up."""
 
+from pathlib import Path
 from typing import Any, cast
 
 import pytest
 
-from tests.links.stores import later
-from urlshortener.links.filter_sample import FilterSample
+from tests.links.stores import NOW, draft, later, migrated_database, opened
+from urlshortener.links import filter_sample
+from urlshortener.links.filter_sample import FilterSample, SampledLinks
+from urlshortener.links.link import Change
+from urlshortener.links.selection import LinkFilter
+from urlshortener.links.sql_repository import SqlLinkRepository
+from urlshortener.links.sql_selection import FilterConditions
 
 
 def _sample(matching_ages: range) -> FilterSample:
@@ -34,3 +40,27 @@ def test_a_term_is_checked_if_most_links_have_it_or_the_rest_of_the_filter_selec
 ) -> None:
     sample = FilterSample(cast(Any, None), 0.0, rest, {"text": 0.01, "tag": 0.3, "domain": 0.9})
     assert sample.terms_to_check == checked
+
+
+@pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
+async def test_one_sample_serves_different_searches_for_a_minute(
+    kind: str, request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(filter_sample, "SAMPLE_SIZE", 4)
+    database = await migrated_database(kind, request, tmp_path)
+    sampled = SampledLinks(database)
+
+    async def share(selection: LinkFilter, seconds: int = 0) -> float:
+        conditions = FilterConditions(database, selection, later(seconds))
+        return FilterSample.of(conditions, await sampled.read(conditions)).matching_share
+
+    async with opened(SqlLinkRepository(database)) as store:
+        await store.add_many([draft("cat", tags=("pets",), title="Größe"), draft("dog", tags=("pets", "big"))])
+        assert await share(LinkFilter(tag="pets")) == 0.5
+        await store.add_many([draft("fox", tags=("no pets",)), draft("owl", tags=("pets",))])
+        assert await share(LinkFilter(tag="pets")) == 0.75  # the previous sample was too small to be kept
+        assert await share(LinkFilter("GRÖßE", tag="pets")) == 0.25
+        assert [await share(LinkFilter(domain=domain)) for domain in ("first.example", "first.ex")] == [1, 0]
+        assert await share(LinkFilter(tag="pets", state="disabled")) == 0
+        await store.change("owl", Change(tags=()), NOW)
+        assert [await share(LinkFilter(tag="pets"), seconds) for seconds in (59, 60)] == [0.75, 0.5]

@@ -118,7 +118,7 @@ async def catalogue(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIter
 async def test_lists_and_totals_do_not_depend_on_the_sample(
     catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch, estimate: float, rest: float, checked: int
 ) -> None:
-    async def sample(_: object, conditions: FilterConditions, **__: bool) -> FilterSample:
+    async def sample(_: object, conditions: FilterConditions) -> FilterSample:
         parts = {text: [text[:3], text[-3:]] for texts in conditions.spellings.values() for text in texts}
         narrowed = replace(conditions, parts=parts)
         candidates = dict.fromkeys(conditions.terms, estimate)

@@ -183,6 +183,7 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
     await store.page(100, selection=LinkFilter("example", space=FIRST_SPACE), sort=CLICKS)
     assert "link_clicks_most" in await database.plan(-1)
     await database.long_transaction(_tagging_sampled_links)
+    store = SqlLinkRepository(database)  # without the previous sample
     # The most clicked links have neither tag. Reading all clicks only beats sorting if most links have the tag.
     for tag, expected in (("common", "link_clicks_most"), ("some", "Sort|TEMP B-TREE")):
         await store.page(100, selection=LinkFilter(tag=tag, space=FIRST_SPACE), sort=CLICKS)

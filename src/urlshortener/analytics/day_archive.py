@@ -194,6 +194,8 @@ class DayArchive:
         last: int,
         decode: Callable[[str], Any] = msgspec.json.decode,
     ) -> Mapping[str, Sequence[tuple[int, Any]]]:
+        if not codes:
+            return {}
         statement, values = self._find_statement(tables), {"codes": list(codes), "first": first, "last": last}
 
         async def work(connection: AsyncConnection) -> Mapping[str, Sequence[tuple[int, Any]]]:

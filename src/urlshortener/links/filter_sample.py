@@ -5,26 +5,52 @@ A filter consists of its terms (a text, a tag and a domain) and the rest, such a
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
+from functools import partial
 from typing import NamedTuple
 
-from urlshortener.database.base import Rows
+from urlshortener.database.base import Database, fetch_all
+from urlshortener.links.selection import LinkFilter
 from urlshortener.links.sql_selection import FilterConditions, Term
 from urlshortener.links.text_sample import TextSample
 
 SAMPLE_SIZE = 200
+_LIFETIME = timedelta(minutes=1)
+_MAX_SAMPLES = 8
 RARE = 0.02  # reading up to this share of all links is fast
 _MIN_SHARE_FOR_SCAN = 0.6  # if this share of links has a term, checking every link is faster than a lookup
 _MAX_MISSING = 5  # if the newest links in the sample lack more matches than this, it is probably not by chance
 _RECENT = 10  # the tenth newest link in the sample marks the start of the recent links
 
 
-class _SampledLink(NamedTuple):
-    matches: bool
-    matches_rest: bool
-    has_tag: bool
-    text: str
+class SampledLink(NamedTuple):
+    text: str  # the searched text, in lower case
     created_at: datetime
+    matches_rest: bool
+
+
+class SampledLinks:
+    """Reads samples. A sample does not depend on the terms, so it can be reused while somebody types a search."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+        self._by_rest: dict[LinkFilter, tuple[datetime, Sequence[SampledLink]]] = {}
+
+    async def read(self, conditions: FilterConditions) -> Sequence[SampledLink]:
+        """Return up to SAMPLE_SIZE random links, newest first. A sample of this size may be a minute old."""
+        rest = (
+            replace(conditions.selection, text="", tag=None, domain=None) if conditions.terms else conditions.selection
+        )
+        read_at, sampled = self._by_rest.get(rest, (conditions.now, ()))
+        if len(sampled) == SAMPLE_SIZE and abs(conditions.now - read_at) < _LIFETIME:
+            return sampled
+        rows = await self._database.read_slowly(partial(fetch_all, statement=conditions.sample_statement(SAMPLE_SIZE)))
+        sampled = [SampledLink(text.lower(), created_at, matches) for text, created_at, matches in rows]
+        sampled.sort(key=lambda link: link.created_at, reverse=True)
+        if len(self._by_rest) >= _MAX_SAMPLES:
+            self._by_rest.clear()
+        self._by_rest[rest] = conditions.now, sampled
+        return sampled
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,22 +65,24 @@ class FilterSample:
     timeline: Sequence[tuple[datetime, bool]] = ()
 
     @classmethod
-    def from_rows(cls, conditions: FilterConditions, rows: Rows) -> "FilterSample":
-        """`rows` is the result of `conditions.sample_statement(SAMPLE_SIZE)`."""
-        sampled = [_SampledLink._make(row) for row in rows]  # reading the fields of SQLAlchemy's rows is slow
+    def of(cls, conditions: FilterConditions, sampled: Sequence[SampledLink]) -> "FilterSample":
+        """`sampled` is the result of `SampledLinks.read`."""
         texts, spellings = TextSample((link.text for link in sampled), SAMPLE_SIZE), conditions.spellings
         parts = {text: texts.parts_to_look_up(text) for term in spellings for text in spellings[term]}
         term_shares = {term: max(texts.share_found(*parts[text]) for text in spellings[term]) for term in spellings}
-        if "tag" in term_shares:
-            term_shares["tag"] = sum(link.has_tag for link in sampled) / SAMPLE_SIZE
-        until = conditions.until
-        listed = (link for link in sampled if link.matches_rest and (until is None or link.created_at < until))
+        if "tag" in spellings:
+            term_shares["tag"] = len(_with_term(sampled, "tag", spellings["tag"])) / SAMPLE_SIZE
+        matching = matching_rest = [link for link in sampled if link.matches_rest]
+        for term in spellings:
+            matching = _with_term(matching, term, spellings[term])
+        until, matches = conditions.until, set(matching)
+        listed = (link for link in matching_rest if until is None or link.created_at < until)
         return cls(
             replace(conditions, parts=parts),
-            matching_share=sum(link.matches for link in sampled) / SAMPLE_SIZE,
-            rest_share=sum(link.matches_rest for link in sampled) / SAMPLE_SIZE,
+            matching_share=len(matching) / SAMPLE_SIZE,
+            rest_share=len(matching_rest) / SAMPLE_SIZE,
             term_shares=term_shares,
-            timeline=sorted(((link.created_at, link.matches) for link in listed), reverse=True),
+            timeline=[(link.created_at, link in matches) for link in listed],
         )
 
     @property
@@ -91,3 +119,10 @@ class FilterSample:
         """The terms that are faster to check than to look up: most links have them, or the rest selects fewer."""
         min_share = min(max(2 * self.rest_share, RARE), _MIN_SHARE_FOR_SCAN)
         return frozenset(term for term, share in self.term_shares.items() if share >= min_share)
+
+
+def _with_term(sampled: Sequence[SampledLink], term: Term, spellings: Sequence[str]) -> list[SampledLink]:
+    """Return the links that seem to have a term. This is close enough for an estimate, but not for a list."""
+    endings = ("/", ":") if term == "domain" else ("",)  # so that example.co does not match example.com
+    wanted = [spelling.lower() + ending for spelling in spellings for ending in endings]
+    return [link for link in sampled if any(map(link.text.__contains__, wanted))]

@@ -14,7 +14,7 @@ from sqlalchemy import Executable, select
 
 from urlshortener.database.base import Database, Rows, columns_of, fetch_all
 from urlshortener.database.schema import links
-from urlshortener.links.filter_sample import RARE, SAMPLE_SIZE, FilterSample
+from urlshortener.links.filter_sample import RARE, FilterSample, SampledLinks
 from urlshortener.links.link import Link
 from urlshortener.links.selection import (
     ACTIVE,
@@ -49,7 +49,7 @@ class SqlLinkLists:
     def __init__(self, database: Database, now: Callable[[], datetime]) -> None:
         self._database = database
         self._now = now
-        self._last_sample: FilterSample | None = None
+        self._sampled = SampledLinks(database)
 
     async def page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
@@ -76,8 +76,7 @@ class SqlLinkLists:
 
         If many links match, the first links of the list fill the page. Otherwise, all matches are found and sorted.
         """
-        # A page requests its total right after its list, so the total can reuse the sample.
-        sample = await self._sample(query.filter, may_reuse=not query.is_sorted)
+        sample = await self._sample(query.filter)
         query = replace(query, filter=sample.filter)
         if _is_worth_scanning(query, sample) and (rows := await self._scan_first_links(query, sample)) is not None:
             return rows
@@ -169,12 +168,8 @@ class SqlLinkLists:
             return False
         return await self.count(replace(selection, text="", tag=None, domain=None), _MANY) == _MANY
 
-    async def _sample(self, conditions: FilterConditions, *, may_reuse: bool = False) -> FilterSample:
-        last = self._last_sample
-        if may_reuse and last and last.filter.selection == conditions.selection:
-            return replace(last, filter=replace(conditions, parts=last.filter.parts))
-        rows = await self._read(conditions.sample_statement(SAMPLE_SIZE))
-        sample = self._last_sample = FilterSample.from_rows(conditions, rows)
+    async def _sample(self, conditions: FilterConditions) -> FilterSample:
+        sample = FilterSample.of(conditions, await self._sampled.read(conditions))
         await asyncio.sleep(0)  # let redirects run before the next statement is built
         return sample
 

@@ -1,6 +1,6 @@
 """Builds the SQL statements that read links in the order of a list.
 
-Each row consists of the requested columns and the value by which the list is sorted.
+Each row consists of the requested columns and, if the list is sorted, the value by which it is sorted.
 """
 
 from collections.abc import Sequence
@@ -79,7 +79,8 @@ def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
     sort, after, columns = query.sort, query.after, query.columns
     key = value, _ = _ORDERS[sort]
     if sort in (CREATED, CHANGED):
-        every = IndexRange(key, [~IS_NOT_DELETED if query.is_for_deleted else IS_NOT_DELETED], select(*columns, value))
+        rows = select(*columns, value) if query.is_sorted else select(*columns)  # converting many times is slow
+        every = IndexRange(key, [~IS_NOT_DELETED if query.is_for_deleted else IS_NOT_DELETED], rows)
         return [every if after is None else every.starting_after(after.value, after.link)]
     none = _WITHOUT_CLICKS[sort]
     has_clicks = value > none  # a link that only bots followed has a row with 0 clicks

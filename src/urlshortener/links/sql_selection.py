@@ -10,7 +10,7 @@ from typing import Any, Literal
 from uuid import UUID
 
 import msgspec
-from sqlalchemy import ColumnElement, Select, Text, and_, false, func, literal, or_, select, type_coerce
+from sqlalchemy import ColumnElement, Select, Text, and_, func, literal, or_, select, type_coerce
 
 from urlshortener.database.base import Database
 from urlshortener.database.schema import (
@@ -114,15 +114,11 @@ class FilterConditions:
         return [*self._fields(), *self._dates(), *checks, HAS_CODE]
 
     def sample_statement(self, size: int) -> Select[Any]:
-        """Select a random sample of links, and whether each of them matches the filter or parts of it."""
+        """Select a random sample of links: their searched text, their time, and whether they match `rest`."""
         sample = select(_SAMPLED.c.id).order_by(_SAMPLED.c.id).limit(size)  # ids are random
-        return select(
-            self.without_indexes().label("matches"),
-            without_index(and_(*self.rest())).label("matches_rest"),
-            (self._check("tag") if "tag" in self.terms else false()).label("has_tag"),
-            SEARCHED_TEXT.label("text"),
-            links.c.created_at,
-        ).where(links.c.id.in_(sample))
+        return select(SEARCHED_TEXT, links.c.created_at, without_index(and_(*self.rest()))).where(
+            links.c.id.in_(sample)
+        )
 
     def _look_up(self, terms: Collection[Term], newest: int | None = None) -> Conditions:
         """Return the conditions of the filter, but only for these terms. They are looked up in an index."""
