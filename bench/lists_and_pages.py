@@ -39,6 +39,7 @@ INTERPRETATION = (
     "sends every few seconds. "
     "`Different searches` are parts of the code, tags or target of random links. `Different views` combine such a "
     "search, the tag of a random link, a state and an order at random. Each of the other rows repeats one request. "
+    "A filtered list reads a sample of links at most once a minute, which is too rare to affect its p95. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
     "a second. With SQLite, one process on one core does everything. With PostgreSQL, analytics-service serves the "
     "pages from another core than that of the redirects."
@@ -214,6 +215,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "clicks of a tag": f"/ui/tags/{_TAG}",
         "clicks of all links": "/ui/clicks",
         "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",
+        "total of a tag in the list of tags": f"/ui/tags/{_TAG}?period=30d&total=1",
         **{
             name: f"/ui/{name}"
             for name in ("tags", "account", "people", "keys", "import", "live", "health", "qr-codes")

@@ -201,6 +201,19 @@ def test_the_links_of_a_campaign_are_created_and_found_on_a_phone(chromium: Brow
         expect(page.get_by_text("Renamed the tag of 2 links.")).to_be_visible()
 
 
+def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> None:
+    click(system, create_link(system, tags=["poster", "town fair"]))
+    create_link(system, tags=["radio"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        open_clicks(page, system, "/ui/tags/poster?period=7d", 1)
+        page.get_by_role("link", name="Choose another tag").click()
+        expect(page.locator("tbody td:last-child")).to_have_text(["1", "0", "1"])
+        page.get_by_text("Other dates").click()
+        page.get_by_role("link", name="Last month").click()
+        expect(page.locator("tbody td:last-child")).to_have_text(["0", "0", "0"])
+
+
 def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system: System) -> None:
     code = create_link(system, tags=["town fair"])
     click(system, code)
@@ -208,6 +221,7 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
         f"/ui/links/{code}?why=1",
         "/ui/tags/town%20fair?period=today&browser=Chrome",
         "/ui/clicks?why=1",
+        "/ui/tags?period=7d",
         "/ui/health",
     )
     for look in LOOKS.values():

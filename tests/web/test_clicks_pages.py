@@ -59,17 +59,17 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
     [action] = re.findall('<form class="actions" method="post" action="([^"]+)"', tag_page.text)
     question = await campaign.post(action, data={"all": "yes", "action": "rename_tag", "tag": "easter"})
     await campaign.post(action, data=hidden_fields(question))
-    assert "easter 20 pets 10 Clicks" in text_of(await campaign.get("/ui/tags"))
+    assert "easter 2 0 pets 1 0 Clicks" in text_of(await campaign.get("/ui/tags"))
 
 
 async def test_the_list_of_tags_says_if_a_tag_has_no_numbers(
     campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     page = text_of(await campaign.get("/ui/tags"))
-    assert "pets 10 spring sale 20" in page and "left out" not in page  # one and two links; no totals are saved yet
+    assert "pets 1 0 spring sale 2 0" in page and "left out" not in page  # one and two links; no totals are saved yet
     monkeypatch.setattr(sql_tags, "_MAX_LINKS_PER_TAG", 1)
     page = text_of(await campaign.get("/ui/tags"))
-    assert "spring sale –" in page and "numbers are left out" in page
+    assert "spring sale – –" in page and "numbers are left out" in page
 
 
 async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -127,6 +127,20 @@ async def test_the_period_is_kept_while_tags_are_compared(campaign: httpx.AsyncC
     first = await campaign.get("/ui/tags/pets?from=2026-11-20&to=2026-11-22")
     tags = await campaign.get(follow(first, "Choose another tag"))
     assert figures(await campaign.get(follow(tags, "spring sale")))["Clicks by people"] == "9"
+
+
+async def test_the_list_of_tags_loads_the_clicks_of_a_period(
+    campaign: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await stats.record([access_event("cat", 500 + n, clock.at - timedelta(days=10)) for n in range(36)])
+    tags = await campaign.get("/ui/tags")
+    assert "hx-get" not in tags.text
+    urls = re.findall('<td hx-get="([^"]+)"', (await campaign.get(follow(tags, "7 days"))).text)
+    pets, sale = [(await campaign.get(html.unescape(url), headers=REFRESH)).text for url in urls]
+    assert pets.startswith("14 ") and "%</span>" not in pets  # too few earlier clicks to compare
+    assert sale.startswith("21 ") and ">-50 %<" in sale and 'width="50%"' in sale
+    monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
+    assert (await campaign.get(html.unescape(urls[1]))).text.startswith("at least ")
 
 
 async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.AsyncClient) -> None:

@@ -151,12 +151,7 @@ class Clicks:
 
     @property
     def change(self) -> str:
-        """The change from the previous period, such as `+12 %`. Empty if that period had too few clicks."""
-        before = self.previous_total or 0
-        if before < _MIN_FOR_PERCENT:
-            return ""
-        percent = round(100 * (self.total - before) / before)
-        return f"{percent:+d} %" if percent else "0 %"
+        return _format_change(self.total, self.previous_total)
 
     @property
     def bar_length(self) -> str:
@@ -208,6 +203,15 @@ class Clicks:
         return "" if start == start_of_day(self.last_day, reader_zone) else f"{start:%H:%M}"
 
 
+@dataclass(frozen=True, slots=True)
+class GroupTotal:
+    """The clicks by people on the links of a group in a period."""
+
+    clicks: int
+    change: str  # from the previous period, such as `+12 %`; empty if it is unknown or misleading
+    percent_of_all: int  # of the clicks on all links
+
+
 class ClicksReader:
     """Reads the clicks for a view."""
 
@@ -236,6 +240,18 @@ class ClicksReader:
                 return await self._read(view, subject, period, before)
         except (Unavailable, TimeoutError):
             return None
+
+    async def read_total(self, view: View, group: LinkGroup) -> GroupTotal:
+        """Return the number that `read` gives for a view without a filter. Raises InvalidParameter or Unavailable."""
+        period, before = self.periods(view, group)
+        series, of_all = await asyncio.gather(
+            self._read_series(dataclasses.replace(view, value=None), group, "day", period, before),
+            self._analytics.period_stats_of([ALL_LINKS], period),
+        )
+        clicks = sum(count for _, count in series.buckets)
+        all_clicks = of_all[ALL_LINKS].access_count - of_all[ALL_LINKS].bots
+        previous = None if series.previous is None else sum(series.previous)
+        return GroupTotal(clicks, _format_change(clicks, previous), 100 * clicks // max(all_clicks, clicks, 1))
 
     async def explain(self, view: View, code: str | None = None) -> Sequence[str]:
         """Return sentences that explain the clicks, if the view shows them. This also works during an outage."""
@@ -343,6 +359,14 @@ def csv_download(table: str, name_parts: Sequence[str], period: Period) -> Respo
     name = f"{'_'.join(map(_safe_name, name_parts))}_{period.start}_{period.end - _DAY}.csv"
     headers = {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
     return Response(_BYTE_ORDER_MARK + table, headers=headers, media_type="text/csv")
+
+
+def _format_change(total: int, before: int | None) -> str:
+    """Return the change from the previous period, such as `+12 %`. Empty if that period had too few clicks."""
+    if before is None or before < _MIN_FOR_PERCENT:
+        return ""
+    percent = round(100 * (total - before) / before)
+    return f"{percent:+d} %" if percent else "0 %"
 
 
 def _format_period(period: Period) -> str:

@@ -22,6 +22,7 @@ async def clicks_by_link(
     links: LinkService,
     principal: Principal,
     group: LinkGroup | None,
+    *,
     period: Period,
     value: tuple[str, str] | None,
 ) -> str:

@@ -13,6 +13,7 @@ from urlshortener.links.link import Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag
+from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ALL_CLICKS, TAGS
 from urlshortener.web.dashboard.clicks import PERIODS, Clicks, ClicksReader, View, csv_download
@@ -40,8 +41,10 @@ class GroupPages:
     async def show_tags(self, request: Request, principal: Principal) -> Response:
         """Show the tags by name, beginning at the query parameter `start`.
 
-        A period in the URL is passed on to the page of each tag, so that tags can be compared.
+        With a period in the URL, the browser then loads the clicks of one tag after the other. Adding them all up at
+        once could take seconds.
         """
+        periods = self._clicks.group_periods()
         first = request.query_params.get("start", "").strip()[:MAX_TAG_LENGTH]
         tags = await self._links.tag_summaries(principal, first, _TAGS_ON_A_PAGE + 1)
         return await render(
@@ -50,14 +53,18 @@ class GroupPages:
             first=first,
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
             max_length=MAX_TAG_LENGTH,
-            view=View.read(TAGS, request.query_params, ""),
+            view=View.read(TAGS, request.query_params, "", periods),
+            periods={"": Message("In total"), **periods},
+            days=self._clicks.available_days(is_group=True),
         )
 
     async def show_tag(self, request: Request, principal: Principal) -> Response:
-        """Show the clicks on the links with a tag."""
+        """Show the clicks on the links with a tag. With the parameter `total`, send a cell for the list of tags."""
         group = await self._analytics.find_group(normalise_tag(request.path_params["tag"], "tag"))
         periods = self._clicks.group_periods()
         view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], periods)
+        if "total" in request.query_params:
+            return await render("tag_total.html", total=await self._clicks.read_total(view, group), group=group)
         return await self._show(request, principal, view, group)
 
     async def _show(self, request: Request, principal: Principal, view: View, group: LinkGroup | None) -> Response:
@@ -66,7 +73,9 @@ class GroupPages:
         content, name = request.query_params.get("csv"), group.tag if group else "all"
         if content == "links":
             period, _ = self._clicks.periods(view, subject)
-            table = await clicks_by_link(self._analytics, self._links, principal, group, period, view.value)
+            table = await clicks_by_link(
+                self._analytics, self._links, principal, group, period=period, value=view.value
+            )
             return csv_download(table, [name, *(view.value or ()), content], period)
         if content:
             return await self._clicks.download(view, subject, name, content, zone)
