@@ -676,7 +676,16 @@ async def test_a_value_in_a_breakdown_links_to_the_graph_of_its_clicks(
 
 
 @pytest.mark.parametrize(
-    "address", ["/ui/links/cat?period=7d&country=DE", "/ui?tag=spring+sale&sort=clicks", "/ui/tags/sale", "/ui/health"]
+    "address",
+    [
+        "/ui/links/cat?period=7d&country=DE",
+        "/ui?tag=spring+sale&sort=clicks",
+        "/ui/tags/sale",
+        "/ui/health",
+        "/ui/tags/spring%20sale?period=7d",
+        "/ui/tags/%E7%A6%8F%E8%A2%8B",
+        "/ui/tags/a%2Fb%3Fc%23d%25?period=7d",
+    ],
 )
 async def test_after_signing_in_the_requested_page_is_shown(visitor: httpx.AsyncClient, address: str) -> None:
     form = await visitor.get((await visitor.get(address)).headers["Location"])

@@ -266,7 +266,8 @@ def _to_sign_in(request: Request) -> Response:
         raise Unauthorized(Message("You are signed out. Sign in again in another tab, and then reload this page."))
     if request.method == "POST" or is_partial(request):
         raise Unauthorized(Message("You are signed out. Sign in again in another tab, and then continue here."))
-    page = request.url.path + (f"?{request.url.query}" if request.url.query else "")
+    # `request.url` decodes the path, which would break the URL of a tag such as "spring sale".
+    page = b"?".join(filter(None, (request.scope["raw_path"], request.scope["query_string"]))).decode("latin-1")
     return redirect(PATH if page == HOME else f"{PATH}?{urlencode({'next': page})}")
 
 
