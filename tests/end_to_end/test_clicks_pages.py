@@ -209,6 +209,8 @@ def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> No
         open_clicks(page, system, "/ui/tags/poster?period=7d", 1)
         page.get_by_role("link", name="Choose another tag").click()
         expect(page.locator("tbody td:last-child")).to_have_text(["1", "0", "1"])
+        page.get_by_role("button", name="Sort this page by clicks").click()
+        expect(page.locator("tbody th")).to_have_text(["poster", "town fair", "radio"])
         page.get_by_text("Other dates").click()
         page.get_by_role("link", name="Last month").click()
         expect(page.locator("tbody td:last-child")).to_have_text(["0", "0", "0"])

@@ -83,6 +83,8 @@ async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatc
     second = await browser.get(follow(first, "More tags"))
     assert (names(first), names(second)) == (["a", "b"], ["c&d #1", "福袋"])
     assert "More tags" not in second.text
+    assert names(await browser.get(follow(second, "7 days"))) == names(second)
+    assert names(await browser.get(follow(second, "First page"))) == names(first)
     assert names(await browser.get("/ui/tags?start=+B")) == ["b", "c&d #1"]
     assert "There are no tags from “龍” onwards." in text_of(await browser.get("/ui/tags?start=龍"))
     assert names(await browser.get("/ui/tags?start=a,%00%ff")) == ["b", "c&d #1"]
@@ -137,10 +139,24 @@ async def test_the_list_of_tags_loads_the_clicks_of_a_period(
     assert "hx-get" not in tags.text
     urls = re.findall('<td hx-get="([^"]+)"', (await campaign.get(follow(tags, "7 days"))).text)
     pets, sale = [(await campaign.get(html.unescape(url), headers=REFRESH)).text for url in urls]
-    assert pets.startswith("14 ") and "%</span>" not in pets  # too few earlier clicks to compare
-    assert sale.startswith("21 ") and ">-50 %<" in sale and 'width="50%"' in sale
+    assert ">14</data>" in pets and "%</span>" not in pets  # too few earlier clicks to compare
+    assert ">21</data>" in sale and ">-50 %<" in sale and 'width="50%"' in sale
     monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
-    assert (await campaign.get(html.unescape(urls[1]))).text.startswith("at least ")
+    assert ">at least " in (await campaign.get(html.unescape(urls[1]))).text
+
+
+async def test_the_list_of_tags_refuses_dates_that_are_too_old(campaign: httpx.AsyncClient) -> None:
+    assert (await campaign.get("/ui/tags?from=2026-03-01&to=2026-03-05")).status_code == 422
+
+
+@pytest.mark.parametrize("query", ["total=1", "csv=links"])
+async def test_totals_and_downloads_have_a_time_limit(
+    campaign: httpx.AsyncClient, stats: SqliteAnalytics, monkeypatch: pytest.MonkeyPatch, query: str
+) -> None:
+    monkeypatch.setattr(clicks, "_MAX_SECONDS", 0.01)
+    monkeypatch.setattr(group_pages, "_MAX_DOWNLOAD_SECONDS", 0.01)
+    monkeypatch.setattr(stats, "records_by_day", lambda *_: asyncio.Event().wait())
+    assert (await campaign.get(f"/ui/tags/pets?{query}")).status_code == 503
 
 
 async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.AsyncClient) -> None:
@@ -277,7 +293,7 @@ async def test_clicks_can_be_downloaded_by_link_and_day(
     path += "?from=2026-11-22&to=2026-11-23"
     rows = await download_by_link(campaign, path)
     assert [row["code"] for row in rows] == codes
-    dog = {"code": "dog", "title": "The dog", "url": "https://example.com/", "tags": "pets, spring sale"}
+    dog = {"code": "dog", "title": "The dog", "url": "https://example.com/", "tags": "pets,spring sale"}
     assert rows[-2] == {**dog, "clicks": "5", "2026-11-22": "2", "2026-11-23": "3"}
     assert str(sum(int(row["clicks"]) for row in rows)) == figures(await campaign.get(path))["Clicks by people"]
     filtered = await download_by_link(campaign, f"{path}&source=QR+code")

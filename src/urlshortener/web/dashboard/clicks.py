@@ -5,7 +5,8 @@ Days begin at midnight in the time zone of the service, so that all numbers on t
 
 import asyncio
 import dataclasses
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
 from urllib.parse import quote, urlencode
@@ -84,6 +85,7 @@ class View:
     dates: tuple[date, date] | None = None  # the first and the last day
     value: tuple[str, str] | None = None  # a dimension and a value: show only clicks with this value
     is_explained: bool = False
+    start: str = ""  # the name at which the list of tags begins
 
     @classmethod
     def read(
@@ -109,6 +111,8 @@ class View:
             query[view.value[0]] = view.value[1]
         if view.is_explained:
             query["why"] = "1"
+        if view.start:
+            query["start"] = view.start
         return f"{view.path}?{urlencode(query)}" if query else view.path
 
     @property
@@ -164,11 +168,11 @@ class Clicks:
 
     @property
     def previous_dates(self) -> str:
-        return _format_period(self.before) if self.before else ""
+        return format_period(self.before) if self.before else ""
 
     @property
     def dates(self) -> str:
-        return _format_period(self.period)
+        return format_period(self.period)
 
     @property
     def scale(self) -> int:
@@ -234,7 +238,7 @@ class ClicksReader:
 
         Raises InvalidParameter for dates that are in the future or whose counts have been deleted.
         """
-        period, before = self.periods(view, subject)
+        period, before = self.periods(view, is_group=isinstance(subject, LinkGroup))
         try:
             async with asyncio.timeout(_MAX_SECONDS):
                 return await self._read(view, subject, period, before)
@@ -242,12 +246,16 @@ class ClicksReader:
             return None
 
     async def read_total(self, view: View, group: LinkGroup) -> GroupTotal:
-        """Return the number that `read` gives for a view without a filter. Raises InvalidParameter or Unavailable."""
-        period, before = self.periods(view, group)
-        series, of_all = await asyncio.gather(
-            self._read_series(dataclasses.replace(view, value=None), group, "day", period, before),
-            self._analytics.period_stats_of([ALL_LINKS], period),
-        )
+        """Return the clicks on a group and their change. Filters are ignored.
+
+        Raises InvalidParameter or Unavailable.
+        """
+        period, before = self.periods(view, is_group=True)
+        async with time_limit(_MAX_SECONDS):
+            series, of_all = await asyncio.gather(
+                self._read_series(dataclasses.replace(view, value=None), group, "day", period, before),
+                self._analytics.period_stats_of([ALL_LINKS], period),
+            )
         clicks = sum(count for _, count in series.buckets)
         all_clicks = of_all[ALL_LINKS].access_count - of_all[ALL_LINKS].bots
         previous = None if series.previous is None else sum(series.previous)
@@ -298,7 +306,7 @@ class ClicksReader:
         """Return the first day that the graph can show. Earlier clicks are only kept as sums."""
         return self._analytics.first_series_day if view.value is None else self._analytics.first_single_day
 
-    def periods(self, view: View, subject: str | LinkGroup) -> tuple[Period, Period | None]:
+    def periods(self, view: View, *, is_group: bool) -> tuple[Period, Period | None]:
         """Return the period of a view, and the one to compare it with. Raises InvalidParameter like `read`."""
         if view.dates is None:
             start, days = _days_of(view.period, self._analytics.today)
@@ -311,7 +319,7 @@ class ClicksReader:
             before = Period(period.start - days * _DAY, period.end - days * _DAY)
         except OverflowError:
             return period, None
-        if isinstance(subject, LinkGroup):
+        if is_group:
             if period.start < self._analytics.first_single_day:
                 raise InvalidParameter(_TOO_OLD, "from")
             if before.start < self._analytics.first_single_day:
@@ -354,6 +362,16 @@ class ClicksReader:
         return csv_download(to_csv({"items": rows}, [content, "clicks"]), parts, clicks.period)
 
 
+@asynccontextmanager
+async def time_limit(seconds: float) -> AsyncIterator[None]:
+    """Raise Unavailable if reading the counts takes longer."""
+    try:
+        async with asyncio.timeout(seconds):
+            yield
+    except TimeoutError:
+        raise Unavailable(Message("The counts cannot be read at the moment.")) from None
+
+
 def csv_download(table: str, name_parts: Sequence[str], period: Period) -> Response:
     """Send a table as a file. Its name consists of `name_parts` and the dates of the period."""
     name = f"{'_'.join(map(_safe_name, name_parts))}_{period.start}_{period.end - _DAY}.csv"
@@ -369,7 +387,8 @@ def _format_change(total: int, before: int | None) -> str:
     return f"{percent:+d} %" if percent else "0 %"
 
 
-def _format_period(period: Period) -> str:
+def format_period(period: Period) -> str:
+    """Return the first and the last day of a period, in the language of the reader."""
     last_day = period.end - _DAY
     if period.start == last_day:
         return format_date(last_day)

@@ -57,5 +57,5 @@ def _time_columns(period: Period, first_single_day: date) -> Mapping[str, Sequen
 
 
 def _link_cells(code: str, link: Link | None) -> Sequence[str]:
-    cells = [link.title or "", link.target, ", ".join(link.tags)] if link else ["", "", ""]
+    cells = [link.title or "", link.target, ",".join(link.tags)] if link else ["", "", ""]
     return [escape_formula(cell) for cell in (code, *cells)]

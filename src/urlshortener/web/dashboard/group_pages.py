@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import replace
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -16,7 +17,15 @@ from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ALL_CLICKS, TAGS
-from urlshortener.web.dashboard.clicks import PERIODS, Clicks, ClicksReader, View, csv_download
+from urlshortener.web.dashboard.clicks import (
+    PERIODS,
+    Clicks,
+    ClicksReader,
+    View,
+    csv_download,
+    format_period,
+    time_limit,
+)
 from urlshortener.web.dashboard.clicks_by_link import clicks_by_link
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.list_view import ListView
@@ -24,6 +33,7 @@ from urlshortener.web.dashboard.render import is_partial, reader_zone, render, t
 
 _DEFAULT_PERIOD = "30d"
 _TAGS_ON_A_PAGE = 50
+_MAX_DOWNLOAD_SECONDS = 25.0
 
 
 class GroupPages:
@@ -33,6 +43,7 @@ class GroupPages:
         self._links = links
         self._analytics = analytics
         self._clicks = clicks
+        self._download_lock = asyncio.Lock()  # each download by link reads the records of up to 1,000 links
 
     async def show_all(self, request: Request, principal: Principal) -> Response:
         """Show the clicks on all links."""
@@ -41,11 +52,13 @@ class GroupPages:
     async def show_tags(self, request: Request, principal: Principal) -> Response:
         """Show the tags by name, beginning at the query parameter `start`.
 
-        With a period in the URL, the browser then loads the clicks of one tag after the other. Adding them all up at
-        once could take seconds.
+        With a period in the URL, the browser then loads the clicks of one tag at a time. Adding them all up at once
+        could take seconds.
         """
-        periods = self._clicks.group_periods()
         first = request.query_params.get("start", "").strip()[:MAX_TAG_LENGTH]
+        periods = self._clicks.group_periods()
+        view = replace(View.read(TAGS, request.query_params, "", periods), start=first)
+        period = self._clicks.periods(view, is_group=True)[0] if view.period_parameters else None
         tags = await self._links.tag_summaries(principal, first, _TAGS_ON_A_PAGE + 1)
         return await render(
             "tags.html",
@@ -53,7 +66,8 @@ class GroupPages:
             first=first,
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
             max_length=MAX_TAG_LENGTH,
-            view=View.read(TAGS, request.query_params, "", periods),
+            view=view,
+            dates=period and format_period(period),
             periods={"": Message("In total"), **periods},
             days=self._clicks.available_days(is_group=True),
         )
@@ -72,10 +86,11 @@ class GroupPages:
         subject, zone = group or ALL_LINKS, reader_zone(request)
         content, name = request.query_params.get("csv"), group.tag if group else "all"
         if content == "links":
-            period, _ = self._clicks.periods(view, subject)
-            table = await clicks_by_link(
-                self._analytics, self._links, principal, group, period=period, value=view.value
-            )
+            period, _ = self._clicks.periods(view, is_group=group is not None)
+            async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
+                table = await clicks_by_link(
+                    self._analytics, self._links, principal, group, period=period, value=view.value
+                )
             return csv_download(table, [name, *(view.value or ()), content], period)
         if content:
             return await self._clicks.download(view, subject, name, content, zone)

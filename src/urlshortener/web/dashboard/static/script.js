@@ -48,6 +48,19 @@ document.addEventListener("click", (event) => {
   if (button) copyFrom(button);
   if (event.target.closest("[data-print]")) print();
   if (event.target.closest("[data-select-page]")) selectPage(true);
+  if (event.target.closest("[data-sort]")) sortByClicks(document.querySelector(".tags tbody"));
+});
+
+// The clicks of a period are loaded one row at a time, so only the browser can sort them.
+function sortByClicks(body) {
+  const count = (row) => row.querySelector("data")?.value ?? -1;
+  body.append(...[...body.rows].sort((a, b) => count(b) - count(a)));
+  body.dataset.sorted = "";
+}
+
+document.addEventListener("htmx:afterSwap", ({ target }) => {
+  const body = target.closest("[data-sorted]");
+  if (body) sortByClicks(body);
 });
 
 function setAndFireInput(field, state) {
