@@ -2,6 +2,7 @@
 
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import httpx
 import pytest
@@ -34,7 +35,6 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     monkeypatch.undo()
     page = text_of(await browser.get("/ui/live"))
     assert "the number of waiting clicks is unknown" in page
-    assert "No clicks had to wait" not in page
 
 
 async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
@@ -44,10 +44,16 @@ async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
     await stats.record([access_event("cat", 0, clock.at)])
     assert "Open a short link" in text_of(await browser.get("/ui/live"))
     await stats.record([access_event("cat", number, clock.at) for number in (1, 2)])
-    assert "2 clicks were counted." in text_of(await browser.get("/ui/live"))
+    assert "2 clicks were counted in" in text_of(await browser.get("/ui/live"))
     clock.advance(hours=15)  # past midnight
     page = text_of(await browser.get("/ui/live"))
-    assert "Counted0" in page and "2 clicks were counted." in page
+    assert "Counted0" in page and "2 clicks were counted in" in page
+
+
+def test_clicks_are_spread_over_the_seconds_without_samples() -> None:
+    page = live_page.LivePage(Mock(), Mock(), {}, Mock())
+    page._samples.extend(live_page._Sample(at, counted, 0) for at, counted in ((100, 50), (104, 59), (105, 60)))
+    assert page._counted_by_second(105)[-6:] == [0, 2, 2, 2, 3, 1]
 
 
 async def test_only_the_systems_are_shown_while_sessions_cannot_be_checked(

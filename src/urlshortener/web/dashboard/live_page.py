@@ -1,7 +1,7 @@
 """The page "Live": how many clicks are answered, counted and waiting, and the state of each database."""
 
 import asyncio
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -15,7 +15,7 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
-from urlshortener.web.dashboard.chart import HEIGHT, bars
+from urlshortener.web.dashboard.chart import HEIGHT, bars, round_up
 from urlshortener.web.dashboard.render import reader_zone, render
 
 _KEPT_SECONDS = 0.9  # the page asks every second
@@ -43,7 +43,7 @@ class _Sample:
     waiting: int
 
     def position(self, loop_time: float) -> int:
-        """Return its position in a graph that ends at `loop_time`. It is negative if the sample is too old."""
+        """Return the position of this sample in a graph that ends at `loop_time`. It is negative if it is too old."""
         return _SHOWN_SECONDS - 1 - int(max(0, loop_time - self.loop_time))
 
 
@@ -89,6 +89,7 @@ class LivePage:
             counted=counted,
             waiting=waiting,
             bars=bars,
+            round_up=round_up,
             height=HEIGHT,
             is_incomplete=loop_time - self._unknown_at < _SHOWN_SECONDS,
             zone=reader_zone(request),
@@ -120,12 +121,14 @@ class LivePage:
             self._samples.popleft()
 
     def _counted_by_second(self, loop_time: float) -> list[int]:
-        """Return how much the count has grown in each of the last seconds, compared with the previous sample."""
-        counts = [0] * _SHOWN_SECONDS
+        """Return the clicks that were counted in each of the last seconds. Between samples, they are spread evenly."""
+        counts = Counter[int]()
         for before, sample in pairwise(self._samples):
-            if (position := sample.position(loop_time)) >= 0:
-                counts[position] += max(0, sample.counted - before.counted)  # the count restarts at midnight
-        return counts
+            last = sample.position(loop_time)
+            seconds = max(1, last - before.position(loop_time))
+            each, rest = divmod(max(0, sample.counted - before.counted), seconds)  # the count restarts at midnight
+            counts.update({last - age: each + (age < rest) for age in range(seconds)})
+        return [counts[position] for position in range(_SHOWN_SECONDS)]
 
     def _waiting_by_second(self, loop_time: float) -> list[int]:
         """Return the number of waiting clicks in each of the last seconds.
