@@ -47,7 +47,7 @@ PERIODS = {"": Message("Clicks: 30 days"), "7d": Message("Clicks: 7 days")}
 SORTS = {
     CREATED: Message("Newest first"),
     CHANGED: Message("Last changed"),
-    CLICKS: Message("Most clicks"),
+    CLICKS: Message("Most clicks in total"),
     LAST_CLICK: Message("Last click"),
 }
 
