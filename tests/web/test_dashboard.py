@@ -726,7 +726,7 @@ async def test_any_dates_can_be_chosen(browser: httpx.AsyncClient, stats: Sqlite
     assert figures(page)["Clicks by people"] == "4"
     assert "Nov 15, 2026 – Nov 18, 2026" in text_of(page)
     today = text_of(await browser.get("/ui/links/cat?from=2026-11-18&to=soon"))
-    assert "Nov 23, 2026. Days begin" in today and " – " not in today
+    assert "Nov 23, 2026 Clicks by people" in today and " – " not in today
     assert (await browser.get("/ui/links/cat?from=2027-11-18&to=2027-11-19")).status_code == 422
 
 
