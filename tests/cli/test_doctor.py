@@ -270,7 +270,7 @@ async def test_a_running_service_continues_while_a_check_blocks(
     has_continued.set()
     assert [finding.description for finding in await examining] == [
         "the service continued",
-        "none: every click that was recorded more than a minute ago is counted",
+        "none (every click that was recorded more than a minute ago is counted)",
     ]
     await analytics.close()
 

@@ -166,7 +166,7 @@ def open_as_stranger(browser: Browser, address: str) -> Page:
 
 
 def sign_in_with_key(page: Page) -> None:
-    page.get_by_label("Or use the API key").fill(API_KEY)
+    page.get_by_label("API key").fill(API_KEY)
     page.get_by_role("button", name="Sign in with the key").click()
 
 

@@ -211,7 +211,7 @@ async def check_spool(settings: Settings) -> list[Finding]:
         if spool.bytes
         else ""
     )
-    description = Message("keeps clicks until they are processed: %(bytes)s bytes%(age)s", bytes=spool.bytes, age=age)
+    description = Message("a buffer for clicks, with %(bytes)s bytes%(age)s", bytes=spool.bytes, age=age)
     findings = [ok(subject, description)]
     if spool.bytes > _NEARLY_FULL * settings.spool_max_bytes or spool.free_bytes < settings.spool_max_bytes // 100:
         size = Message(
@@ -321,7 +321,7 @@ def describe_gaps(gaps: Sequence[Gap]) -> list[Finding]:
     subject = Message("missing clicks")
     missing = sum(gap.missing for gap in gaps)
     if not missing:
-        return [ok(subject, Message("none: every click that was recorded more than a minute ago is counted"))]
+        return [ok(subject, Message("none (every click that was recorded more than a minute ago is counted)"))]
     advice = Message(
         "`urlshortener reconcile` shows where and when they were recorded. docs/operations.md explains what to do."
     )

@@ -181,7 +181,7 @@ async def _handle_framework_error(request: Request, error: Exception) -> Respons
     if error.status_code == 405:
         headers["Allow"] = ", ".join(_allowed_methods(request))
     elif error.status_code == 404 and request.scope["path"].startswith("/api/"):
-        detail = Message("The API has no such path. Its paths are listed at /docs.")
+        detail = Message("This API path does not exist. See /docs for the available paths.")
     return await problem_response(request, Problem(error.status_code, code, detail, headers=headers))
 
 
