@@ -37,7 +37,7 @@ class SampledLinks:
         self._by_rest: dict[LinkFilter, tuple[datetime, Sequence[SampledLink]]] = {}
 
     async def read(self, conditions: FilterConditions) -> Sequence[SampledLink]:
-        """Return up to SAMPLE_SIZE random links, newest first. A sample of this size may be a minute old."""
+        """Return up to SAMPLE_SIZE random links, newest first. A full sample is cached for a minute."""
         rest = (
             replace(conditions.selection, text="", tag=None, domain=None) if conditions.terms else conditions.selection
         )

@@ -79,7 +79,7 @@ def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
     sort, after, columns = query.sort, query.after, query.columns
     key = value, _ = _ORDERS[sort]
     if sort in (CREATED, CHANGED):
-        rows = select(*columns, value) if query.is_sorted else select(*columns)  # converting many times is slow
+        rows = select(*columns, value) if query.is_sorted else select(*columns)  # parsing timestamps is slow
         every = IndexRange(key, [~IS_NOT_DELETED if query.is_for_deleted else IS_NOT_DELETED], rows)
         return [every if after is None else every.starting_after(after.value, after.link)]
     none = _WITHOUT_CLICKS[sort]

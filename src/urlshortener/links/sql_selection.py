@@ -114,7 +114,7 @@ class FilterConditions:
         return [*self._fields(), *self._dates(), *checks, HAS_CODE]
 
     def sample_statement(self, size: int) -> Select[Any]:
-        """Select a random sample of links: their searched text, their time, and whether they match `rest`."""
+        """Select a random sample of links: their searched text, their creation time, and whether they match `rest`."""
         sample = select(_SAMPLED.c.id).order_by(_SAMPLED.c.id).limit(size)  # ids are random
         return select(SEARCHED_TEXT, links.c.created_at, without_index(and_(*self.rest()))).where(
             links.c.id.in_(sample)
