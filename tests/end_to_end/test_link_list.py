@@ -179,11 +179,19 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         expect(page.get_by_text("Restored 30 links.")).to_be_visible()
 
 
+def test_a_shortcut_presses_a_button_that_is_folded(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 2).first.get_by_role("checkbox").check()
+        expect(page.get_by_role("button", name="Print QR codes")).to_be_hidden()
+        page.keyboard.press("p")
+        expect(page.get_by_role("img", name="QR code of")).to_have_count(1)
+
+
 def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("checkbox").check()
         page.get_by_label("Tag", exact=True).fill("not wanted")
-        page.get_by_text("Set an end").click()
+        page.get_by_text("QR codes, end date").click()
         page.get_by_label("Last day").fill("2099-01-01")
         page.get_by_label("Last day").press("Enter")
         expect(page.get_by_text("Changed the last day of 1 link.")).to_be_visible()
@@ -285,7 +293,7 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
     with new_page(chromium, **LOOKS[look]) as page:
         rows = open_list(page, system, 2)
         rows.first.get_by_role("checkbox").check()
-        page.get_by_text("Set an end").click()
+        page.get_by_text("QR codes, end date").click()
         page.get_by_text("Measure a campaign").click()
         _check(page)
         page.get_by_role("button", name="Delete", exact=True).click()

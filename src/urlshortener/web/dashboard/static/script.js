@@ -414,8 +414,8 @@ function showShortcuts() {
   for (const box of document.querySelectorAll("[data-use-shortcuts]")) box.checked = usesShortcuts();
 }
 
-// The box that selects all links is hidden until a link is selected.
-const isUsable = (control) => control.checkVisibility() || "selectAll" in control.dataset;
+// The box that selects all links is hidden until a link is selected. Some buttons for the selected links are folded.
+const isUsable = (control) => (control.closest("#selected") ?? control).checkVisibility() || "selectAll" in control.dataset;
 
 function press(key) {
   const selector = `[aria-keyshortcuts="${CSS.escape(key)}"]`;
