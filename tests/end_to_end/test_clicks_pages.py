@@ -61,7 +61,7 @@ def test_unsaved_settings_are_kept_when_the_period_changes(chromium: Browser, sy
         for name in ("7 days", "30 days"):
             page.get_by_role("link", name=name).click()
             expect(page.get_by_role("link", name=name)).to_have_attribute("aria-current", "true")
-        page.get_by_text("Other dates").click()
+        page.get_by_text("other periods").click()
         for field in page.locator(".dates input").all():
             field.fill(field.get_attribute("max") or "")
         page.get_by_role("button", name="Show", exact=True).click()
@@ -208,12 +208,12 @@ def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> No
         sign_in(page, system)
         open_clicks(page, system, "/ui/tags/poster?period=7d", 1)
         page.get_by_role("link", name="Choose another tag").click()
-        expect(page.locator("tbody td:last-child")).to_have_text(["1", "0", "1"])
+        expect(page.locator("tbody td:nth-child(3)")).to_have_text(["1", "0", "1"])
         page.get_by_role("button", name="Sort this page by clicks").click()
         expect(page.locator("tbody th")).to_have_text(["poster", "town fair", "radio"])
-        page.get_by_text("Other dates").click()
+        page.get_by_text("other periods").click()
         page.get_by_role("link", name="Last month").click()
-        expect(page.locator("tbody td:last-child")).to_have_text(["0", "0", "0"])
+        expect(page.locator("tbody td:nth-child(3)")).to_have_text(["0", "0", "0"])
 
 
 def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system: System) -> None:

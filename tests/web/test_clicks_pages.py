@@ -40,7 +40,7 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
     page = await campaign.get("/ui/tags/spring%20sale?period=7d")
     assert "2 links" in text_of(page)
     assert figures(page) == {"Clicks by people": "21", "Previous period": "6", "By bots, not included": "0"}
-    links = re.findall(r'<a href="/ui/links/(\w+)\?period=7d">([^<]*)</a></th><td>(\d+)', page.text)
+    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">([^<]*)</a></th><td>(\d+)', page.text)
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
     assert (today["Clicks by people"], today["Previous period"]) == ("3", "3")
@@ -111,7 +111,7 @@ async def test_a_filter_applies_to_the_most_clicked_links(
     )
     await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 3, "0QR code": 3}})
     page = await campaign.get(f"{path}?source=QR+code")
-    assert re.findall(r'<a href="/ui/links/(\w+)', page.text) == expected
+    assert re.findall(r'href="/ui/links/(\w+)', page.text) == expected
     assert "The cat4" in text_of(page)
     assert figures(await campaign.get(follow(page, "The cat"))) == {"Clicks by people": "4"}
     assert "No clicks match this filter" in text_of(await campaign.get(f"{path}?source=Google"))
@@ -137,16 +137,19 @@ async def test_the_list_of_tags_loads_the_clicks_of_a_period(
     await stats.record([access_event("cat", 500 + n, clock.at - timedelta(days=10)) for n in range(36)])
     tags = await campaign.get("/ui/tags")
     assert "hx-get" not in tags.text
-    urls = re.findall('<td hx-get="([^"]+)"', (await campaign.get(follow(tags, "7 days"))).text)
+    urls = re.findall('hx-get="([^"]+)"', (await campaign.get(follow(tags, "7 days"))).text)
     pets, sale = [(await campaign.get(html.unescape(url), headers=REFRESH)).text for url in urls]
-    assert ">14</data>" in pets and "%</span>" not in pets  # too few earlier clicks to compare
+    assert ">14</data>" in pets and "<td></td>" in pets  # too few earlier clicks to compare
     assert ">21</data>" in sale and ">-50 %<" in sale and 'width="50%"' in sale
     monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
     assert ">at least " in (await campaign.get(html.unescape(urls[1]))).text
 
 
-async def test_the_list_of_tags_refuses_dates_that_are_too_old(campaign: httpx.AsyncClient) -> None:
-    assert (await campaign.get("/ui/tags?from=2026-03-01&to=2026-03-05")).status_code == 422
+@pytest.mark.parametrize("query", ["from=2026-03-01&to=2026-03-05", "period=12m"])
+async def test_the_list_of_tags_shows_30_days_instead_of_older_ones(campaign: httpx.AsyncClient, query: str) -> None:
+    all_links = await campaign.get(f"/ui/clicks?{query}")
+    tags = await campaign.get(follow(all_links, "Compare campaigns and other tags"))
+    assert "Oct 25, 2026 – Nov 23, 2026" in text_of(tags)
 
 
 @pytest.mark.parametrize("query", ["total=1", "csv=links"])
@@ -219,7 +222,7 @@ async def test_the_date_fields_offer_only_days_that_can_be_shown(campaign: httpx
 async def test_the_page_of_all_links_shows_those_with_the_most_clicks(campaign: httpx.AsyncClient) -> None:
     page = await campaign.get("/ui/clicks?period=week&why=1")
     assert figures(page)["Clicks by people"] == "6"
-    assert re.findall(r'<a href="/ui/links/(\w+)[^"]*">', page.text) == ["fox", "dog", "cat"]
+    assert re.findall(r'href="/ui/links/(\w+)[^"]*">', page.text) == ["fox", "dog", "cat"]
     assert "All clicks that have reached the analytics service are counted." in text_of(page)
 
 
@@ -228,7 +231,7 @@ async def test_among_many_links_a_link_enters_the_ranking_within_a_minute(
 ) -> None:
     async def most_clicked() -> tuple[str, str]:
         page = await campaign.get("/ui/clicks?period=today")
-        code, count = re.findall(r'<a href="/ui/links/(\w+)[^"]*">[^<]*</a></th><td>(\d+)', page.text)[0]
+        code, count = re.findall(r'href="/ui/links/(\w+)[^"]*">[^<]*</a></th><td>(\d+)', page.text)[0]
         return code, count
 
     await shorten(campaign, "https://example.com/", code="new")

@@ -164,7 +164,7 @@ class LinkRepository(Protocol):
     async def tag_sizes(self, first: str, limit: int, *, space: str = "") -> Mapping[str, int]:
         """Return the same tags as `tag_summaries`, each with an estimate of its number of links.
 
-        The estimate stops at 501. It may include deleted links, and links of other spaces.
+        Counting stops at a few hundred links. The estimate may include deleted links, and links of other spaces.
         """
         ...
 

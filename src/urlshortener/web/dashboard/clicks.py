@@ -364,12 +364,12 @@ class ClicksReader:
 
 @asynccontextmanager
 async def time_limit(seconds: float) -> AsyncIterator[None]:
-    """Raise Unavailable if reading the counts takes longer."""
+    """Raise Unavailable if the block takes longer than this."""
     try:
         async with asyncio.timeout(seconds):
             yield
     except TimeoutError:
-        raise Unavailable(Message("The counts cannot be read at the moment.")) from None
+        raise Unavailable(Message("Adding up these clicks took too long. A shorter period may help.")) from None
 
 
 def csv_download(table: str, name_parts: Sequence[str], period: Period) -> Response:

@@ -56,8 +56,7 @@ class GroupPages:
         could take seconds.
         """
         first = request.query_params.get("start", "").strip()[:MAX_TAG_LENGTH]
-        periods = self._clicks.group_periods()
-        view = replace(View.read(TAGS, request.query_params, "", periods), start=first)
+        view = replace(self._view_of_tags(request), start=first)
         period = self._clicks.periods(view, is_group=True)[0] if view.period_parameters else None
         tags = await self._links.tag_summaries(principal, first, _TAGS_ON_A_PAGE + 1)
         return await render(
@@ -68,12 +67,19 @@ class GroupPages:
             max_length=MAX_TAG_LENGTH,
             view=view,
             dates=period and format_period(period),
-            periods={"": Message("In total"), **periods},
+            periods={"": Message("In total"), **self._clicks.group_periods()},
             days=self._clicks.available_days(is_group=True),
         )
 
+    def _view_of_tags(self, request: Request) -> View:
+        """The page of all links can show older days than a tag. Replace such a period with the longest possible one."""
+        periods, (first_day, _) = self._clicks.group_periods(), self._clicks.available_days(is_group=True)
+        view = View.read(TAGS, request.query_params, "")
+        is_too_old = view.dates[0] < first_day if view.dates else view.period not in ("", *periods)
+        return View(TAGS, list(periods)[-1]) if is_too_old else view
+
     async def show_tag(self, request: Request, principal: Principal) -> Response:
-        """Show the clicks on the links with a tag. With the parameter `total`, send a cell for the list of tags."""
+        """Show the clicks on the links with a tag. With the parameter `total`, send cells for the list of tags."""
         group = await self._analytics.find_group(normalise_tag(request.path_params["tag"], "tag"))
         periods = self._clicks.group_periods()
         view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], periods)

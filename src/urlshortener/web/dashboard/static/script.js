@@ -55,12 +55,10 @@ document.addEventListener("click", (event) => {
 function sortByClicks(body) {
   const count = (row) => row.querySelector("data")?.value ?? -1;
   body.append(...[...body.rows].sort((a, b) => count(b) - count(a)));
-  body.dataset.sorted = "";
 }
 
-document.addEventListener("htmx:afterSwap", ({ target }) => {
-  const body = target.closest("[data-sorted]");
-  if (body) sortByClicks(body);
+document.addEventListener("htmx:afterRequest", ({ target, detail }) => {
+  if (target.matches(".tags td") && !detail.successful) target.textContent = "–";
 });
 
 function setAndFireInput(field, state) {
