@@ -2,7 +2,6 @@
 
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
 
 import httpx
 import pytest
@@ -15,6 +14,7 @@ from urlshortener.analytics.delayed_clicks import DelayedClicks
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.web.dashboard import live_page
+from urlshortener.web.dashboard.live_history import LiveHistory
 
 
 async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
@@ -44,16 +44,30 @@ async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
     await stats.record([access_event("cat", 0, clock.at)])
     assert "Open a short link" in text_of(await browser.get("/ui/live"))
     await stats.record([access_event("cat", number, clock.at) for number in (1, 2)])
-    assert "2 clicks were counted in" in text_of(await browser.get("/ui/live"))
+    assert "shows 2 clicks" in text_of(await browser.get("/ui/live"))
     clock.advance(hours=15)  # past midnight
     page = text_of(await browser.get("/ui/live"))
-    assert "Counted0" in page and "2 clicks were counted in" in page
+    assert "Counted0" in page and "shows 2 clicks" in page
 
 
-def test_clicks_are_spread_over_the_seconds_without_samples() -> None:
-    page = live_page.LivePage(Mock(), Mock(), {}, Mock())
-    page._samples.extend(live_page._Sample(at, counted, 0) for at, counted in ((100, 50), (104, 59), (105, 60)))
-    assert page._counted_by_second(105)[-6:] == [0, 2, 2, 2, 3, 1]
+@pytest.mark.parametrize("interval", [1.0, 1.08, 6.0])
+def test_constant_traffic_has_a_constant_graph_without_delays(interval: float) -> None:
+    history = LiveHistory()
+    for number in range(100):
+        history.add(number * interval, round(100 * number * interval), waiting=5)
+    assert set(history.counted_by_second()[1:]) == {100}
+    assert not history.has_delays
+
+
+def test_the_clicks_of_a_long_outage_appear_when_it_ends() -> None:
+    history = LiveHistory()
+    history.add(0, counted=1_000, waiting=7)
+    for second in range(1, 70):
+        history.repeat_last(second)
+    history.add(70, counted=1_700, waiting=0)
+    assert history.counted_by_second() == [0] * 59 + [700]
+    assert history.waiting_by_second() == [7] * 59 + [0]
+    assert history.has_delays
 
 
 async def test_only_the_systems_are_shown_while_sessions_cannot_be_checked(

@@ -1,11 +1,9 @@
 """The page "Live": how many clicks are answered, counted and waiting, and the state of each database."""
 
 import asyncio
-from collections import Counter, deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
-from itertools import pairwise
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -16,10 +14,10 @@ from urlshortener.errors import NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.chart import HEIGHT, bars, round_up
+from urlshortener.web.dashboard.live_history import SHOWN_SECONDS, LiveHistory
 from urlshortener.web.dashboard.render import reader_zone, render
 
 _KEPT_SECONDS = 0.9  # the page asks every second
-_SHOWN_SECONDS = 60
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,17 +32,6 @@ class LiveCounts:
     @property
     def answered(self) -> int | None:
         return None if self.waiting is None else self.counted + self.waiting
-
-
-@dataclass(frozen=True, slots=True)
-class _Sample:
-    loop_time: float
-    counted: int
-    waiting: int
-
-    def position(self, loop_time: float) -> int:
-        """Return the position of this sample in a graph that ends at `loop_time`. It is negative if it is too old."""
-        return _SHOWN_SECONDS - 1 - int(max(0, loop_time - self.loop_time))
 
 
 class LivePage:
@@ -67,7 +54,7 @@ class LivePage:
         self._reading: asyncio.Future[None] | None = None
         self._read_at = float("-inf")
         self._counts: LiveCounts | None = None
-        self._samples = deque[_Sample]()  # of the last minute
+        self._history = LiveHistory()
         self._unknown_at = float("-inf")  # the last time at which the number of waiting clicks was unknown
 
     async def show(self, request: Request, principal: Principal) -> Response:
@@ -81,17 +68,15 @@ class LivePage:
         if self._reading is None or (self._reading.done() and loop_time - self._read_at > _KEPT_SECONDS):
             self._reading, self._read_at = asyncio.ensure_future(self._read(loop_time)), loop_time
         await asyncio.shield(self._reading)
-        counted, waiting = self._counted_by_second(loop_time), self._waiting_by_second(loop_time)
         return await render(
             "live.html",
             counts=self._counts,
             systems=self._by_name(self._explainer.states()),
-            counted=counted,
-            waiting=waiting,
+            history=self._history,
             bars=bars,
             round_up=round_up,
             height=HEIGHT,
-            is_incomplete=loop_time - self._unknown_at < _SHOWN_SECONDS,
+            is_incomplete=loop_time - self._unknown_at < SHOWN_SECONDS,
             zone=reader_zone(request),
         )
 
@@ -101,7 +86,7 @@ class LivePage:
         It contains only the states of the systems, which /ready also shows to everybody.
         """
         states = {**self._explainer.states(), "links": "unavailable"}
-        return await render("live.html", counts=None, waiting=None, systems=self._by_name(states))
+        return await render("live.html", counts=None, history=None, systems=self._by_name(states))
 
     def _by_name(self, states: Mapping[str, str]) -> Mapping[str, str]:
         return {name: states[key] for key, name in self._systems.items() if key in states}
@@ -112,32 +97,9 @@ class LivePage:
         except Unavailable:
             self._counts = self._counts and replace(self._counts, waiting=None, is_current=False)
             self._unknown_at = loop_time
+            self._history.repeat_last(loop_time)
             return
         if waiting is None:
             self._unknown_at = loop_time
         self._counts = LiveCounts(self._now(), counted, waiting)
-        self._samples.append(_Sample(loop_time, counted, waiting or 0))
-        while self._samples[0].loop_time < loop_time - _SHOWN_SECONDS:
-            self._samples.popleft()
-
-    def _counted_by_second(self, loop_time: float) -> list[int]:
-        """Return the clicks that were counted in each of the last seconds. Between samples, they are spread evenly."""
-        counts = Counter[int]()
-        for before, sample in pairwise(self._samples):
-            last = sample.position(loop_time)
-            seconds = max(1, last - before.position(loop_time))
-            each, rest = divmod(max(0, sample.counted - before.counted), seconds)  # the count restarts at midnight
-            counts.update({last - age: each + (age < rest) for age in range(seconds)})
-        return [counts[position] for position in range(_SHOWN_SECONDS)]
-
-    def _waiting_by_second(self, loop_time: float) -> list[int]:
-        """Return the number of waiting clicks in each of the last seconds.
-
-        This process has no sample for a second in which another replica answered the request. The previous sample is
-        used instead.
-        """
-        counts = [0] * _SHOWN_SECONDS
-        for sample in self._samples:
-            first = max(0, sample.position(loop_time))
-            counts[first:] = [sample.waiting] * (_SHOWN_SECONDS - first)
-        return counts
+        self._history.add(loop_time, counted, waiting or 0)

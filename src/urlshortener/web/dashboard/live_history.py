@@ -1,0 +1,62 @@
+"""The counts of the last minute, for the graphs on the page "Live"."""
+
+from collections import deque
+from itertools import pairwise
+from typing import NamedTuple
+
+SHOWN_SECONDS = 60
+
+
+class _Sample(NamedTuple):
+    at: float  # in seconds
+    counted: int  # today
+    waiting: int
+
+
+class LiveHistory:
+    """Converts samples to one value for each second. The last second ends at the latest sample.
+
+    Samples are taken when the page is requested, so they are irregular. Some requests also go to other replicas.
+    """
+
+    def __init__(self) -> None:
+        self._samples = deque[_Sample]()
+
+    def add(self, at: float, counted: int, waiting: int) -> None:
+        """Add a sample. `counted` is the count of today, which restarts at midnight."""
+        self._samples.append(_Sample(at, counted, waiting))
+        while self._samples[0].at < at - SHOWN_SECONDS:
+            self._samples.popleft()
+
+    def repeat_last(self, at: float) -> None:
+        """Note that the counts cannot be read. Clicks from the outage then appear when it ends."""
+        if self._samples and self._samples[-1].at >= at - SHOWN_SECONDS:
+            self.add(at, self._samples[-1].counted, self._samples[-1].waiting)
+
+    @property
+    def has_delays(self) -> bool:
+        """Whether a click waited from one sample to the next. A shorter wait is normal."""
+        return any(old.counted <= new.counted < old.counted + old.waiting for old, new in pairwise(self._samples))
+
+    def counted_by_second(self) -> list[int]:
+        """Return the clicks that were counted in each second. Between two samples, they are spread evenly."""
+        totals = [round(self._counted_until(at)) for at in self._ends_of_seconds()]
+        return [total - before for before, total in pairwise([0, *totals])]
+
+    def waiting_by_second(self) -> list[int]:
+        """Return the waiting clicks at the end of each second, according to the latest sample before it."""
+        return [
+            next((sample.waiting for sample in reversed(self._samples) if sample.at <= at), 0)
+            for at in self._ends_of_seconds()
+        ]
+
+    def _ends_of_seconds(self) -> list[float]:
+        end = self._samples[-1].at if self._samples else 0.0
+        return [end - age for age in reversed(range(SHOWN_SECONDS))]
+
+    def _counted_until(self, at: float) -> float:
+        return sum(
+            max(0, new.counted - old.counted) * (1 if new.at <= at else (at - old.at) / (new.at - old.at))
+            for old, new in pairwise(self._samples)
+            if old.at <= at
+        )
