@@ -179,6 +179,15 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         expect(page.get_by_text("Restored 30 links.")).to_be_visible()
 
 
+def test_the_selection_can_be_cleared(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 2)
+        page.get_by_role("button", name="Select this page").click()
+        page.get_by_role("button", name="Select none").click()
+        expect(page.locator("#links :checked")).to_have_count(0)
+        expect(rows.first.get_by_role("checkbox")).to_be_focused()
+
+
 def test_a_shortcut_presses_a_button_that_is_folded(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         open_list(page, system, 2).first.get_by_role("checkbox").check()
@@ -191,7 +200,7 @@ def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("checkbox").check()
         page.get_by_label("Tag", exact=True).fill("not wanted")
-        page.get_by_text("QR codes, end date").click()
+        page.get_by_text("QR codes and more").click()
         page.get_by_label("Last day").fill("2099-01-01")
         page.get_by_label("Last day").press("Enter")
         expect(page.get_by_text("Changed the last day of 1 link.")).to_be_visible()
@@ -253,7 +262,7 @@ def test_selected_links_are_downloaded(chromium: Browser, system: System) -> Non
 def test_the_list_is_filtered_when_a_date_is_chosen(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 1)
-        page.get_by_text("Date", exact=True).click()
+        page.get_by_text("Creation date").click()
         _check(page)
         page.get_by_label("Created on or before").fill("2020-01-01")
         expect(rows).to_have_count(0)
@@ -293,7 +302,7 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
     with new_page(chromium, **LOOKS[look]) as page:
         rows = open_list(page, system, 2)
         rows.first.get_by_role("checkbox").check()
-        page.get_by_text("QR codes, end date").click()
+        page.get_by_text("QR codes and more").click()
         page.get_by_text("Measure a campaign").click()
         _check(page)
         page.get_by_role("button", name="Delete", exact=True).click()

@@ -48,6 +48,7 @@ document.addEventListener("click", (event) => {
   if (button) copyFrom(button);
   if (event.target.closest("[data-print]")) print();
   if (event.target.closest("[data-select-page]")) selectPage(true);
+  if (event.target.closest("[data-select-none]")) selectNone();
   if (event.target.closest("[data-sort]")) sortByClicks(document.querySelector(".tags tbody"));
 });
 
@@ -68,6 +69,11 @@ function setAndFireInput(field, state) {
 
 function selectPage(isSelected) {
   for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) setAndFireInput(box, { checked: isSelected });
+}
+
+function selectNone() {
+  document.querySelector(".links :checked")?.focus(); // the button is about to disappear
+  for (const box of document.querySelectorAll("#links :checked")) setAndFireInput(box, { checked: false });
 }
 
 // "All on this page" and "All links that match" check every link on the page. Unchecking a link unchecks both.
