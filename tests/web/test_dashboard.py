@@ -682,6 +682,7 @@ async def test_a_value_in_a_breakdown_links_to_the_graph_of_its_clicks(
         "/ui?tag=spring+sale&sort=clicks",
         "/ui/tags/sale",
         "/ui/health",
+        "/ui/tags/wait...",
         "/ui/tags/spring%20sale?period=7d",
         "/ui/tags/%E7%A6%8F%E8%A2%8B",
         "/ui/tags/a%2Fb%3Fc%23d%25?period=7d",
@@ -693,7 +694,16 @@ async def test_after_signing_in_the_requested_page_is_shown(visitor: httpx.Async
     assert following is not None
     signed_in = await visitor.post("/ui/sign-in", data={"key": API_KEY, "next": html.unescape(following[1])})
     assert signed_in.headers["Location"] == address
-    for foreign in ("//evil.example/", "https://evil.example/", "/ui/links/\\evil", "/other", "/ui/links/a\nb"):
+    for foreign in (
+        "//evil.example/",
+        "https://evil.example/",
+        "/ui/links/\\evil",
+        "/other",
+        "/ui/links/a\nb",
+        "/ui/tags/../../cat",
+        "/ui/tags/%2e%2E/.%2e/cat",
+        "/ui/tags/..?a",
+    ):
         answer = await visitor.post("/ui/sign-in", data={"key": API_KEY, "next": foreign})
         assert answer.headers["Location"] == "/ui"
 

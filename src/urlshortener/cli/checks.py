@@ -211,7 +211,7 @@ async def check_spool(settings: Settings) -> list[Finding]:
         if spool.bytes
         else ""
     )
-    description = Message("a buffer for clicks, with %(bytes)s bytes%(age)s", bytes=spool.bytes, age=age)
+    description = Message("%(bytes)s bytes of buffered clicks%(age)s", bytes=spool.bytes, age=age)
     findings = [ok(subject, description)]
     if spool.bytes > _NEARLY_FULL * settings.spool_max_bytes or spool.free_bytes < settings.spool_max_bytes // 100:
         size = Message(

@@ -32,7 +32,9 @@ INVITATION = "/ui/invitation"
 _OWN_PAGE = re.compile(
     r"/ui(/links/|/tags|/clicks|/import|/keys|/people|/account|/live|/health|/qr-codes|\?)[!-\[\]-~]{0,2000}"
 )
-_INVALID_INVITATION = Message("This invitation was used before or has expired. Ask for a new one.")
+_INVALID_INVITATION = Message(
+    "This invitation was used before or has expired. Sign in with your password, or ask for a new invitation."
+)
 _NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the API key.")
 
 Handler = Callable[[Request, Principal], Awaitable[Response]]
@@ -273,5 +275,5 @@ def _to_sign_in(request: Request) -> Response:
 
 def _page_after(requested: str | None) -> str:
     """Return the page to show after signing in: the requested one if it shows links, otherwise HOME."""
-    is_own = requested and _OWN_PAGE.fullmatch(requested) and ".." not in unquote(requested)
+    is_own = requested and _OWN_PAGE.fullmatch(requested) and ".." not in re.split("[/?#]", unquote(requested))
     return requested if requested and is_own else HOME
