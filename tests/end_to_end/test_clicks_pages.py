@@ -202,18 +202,30 @@ def test_the_links_of_a_campaign_are_created_and_found_on_a_phone(chromium: Brow
 
 
 def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> None:
-    click(system, create_link(system, tags=["poster", "town fair"]))
-    create_link(system, tags=["radio"])
+    click(system, create_link(system, tags=["advert a", "advert c"]))
+    create_link(system, tags=["advert b"])
     with new_page(chromium) as page:
         sign_in(page, system)
-        open_clicks(page, system, "/ui/tags/poster?period=7d", 1)
+        open_clicks(page, system, "/ui/tags/advert%20a?period=7d", 1)
         page.get_by_role("link", name="Choose another tag").click()
-        expect(page.locator("tbody td:nth-child(3)")).to_have_text(["1", "0", "1"])
+        rows = page.get_by_role("row").filter(has_text="advert")
+        expect(rows.locator("data")).to_have_text(["1", "0", "1"])
         page.get_by_role("button", name="Sort this page by clicks").click()
-        expect(page.locator("tbody th")).to_have_text(["poster", "town fair", "radio"])
+        expect(rows.locator("th")).to_have_text(["advert a", "advert c", "advert b"])
         page.get_by_text("other periods").click()
         page.get_by_role("link", name="Last month").click()
-        expect(page.locator("tbody td:nth-child(3)")).to_have_text(["0", "0", "0"])
+        expect(rows.locator("td:nth-child(3)")).to_have_text(["0", "0", "0"])
+
+
+def test_the_other_tags_are_loaded_if_one_fails(chromium: Browser, system: System) -> None:
+    create_link(system, tags=["leaflet a", "leaflet b"])
+    with chromium.new_context() as context:
+        page = context.new_page()
+        sign_in(page, system)
+        page.route(lambda url: "leaflet%20a" in url, lambda route: route.fulfill(status=503))
+        page.goto(f"{pages_of(system)}/ui/tags?period=7d")
+        expect(page.get_by_role("row").filter(has_text="leaflet").locator("td:nth-child(3)")).to_have_text(["–", "0"])
+        expect(page.get_by_role("button", name="Sort this page by clicks")).to_be_visible()
 
 
 def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system: System) -> None:
