@@ -12,9 +12,11 @@ from urlshortener.errors import InvalidBody
 from urlshortener.links.link import ClickTotal, Link
 from urlshortener.links.service import NewLink
 from urlshortener.transfer.csv_reader import read_table
+from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import EXPORTED_COLUMNS, format_rows, link_cells, read_links
 
 URL = "https://example.com/"
+FORMULAS = ["=1+1", "+1", "-5 %", "@home", "a;=1+1;", 'a;"=1+1";', "=1;@a;-b", "a\r\n=1+1;b"]
 
 GERMAN_EXCEL = (
     "\ufeffurl;slug;title;tags;created\r\n"
@@ -166,9 +168,7 @@ def test_an_invalid_cell_is_reported_for_its_row(names: str, cells: str, field: 
     assert message in error.detail
 
 
-@pytest.mark.parametrize(
-    "title", ["=1+1", "+1", "-5 %", "@home", "'=1+1", "''@", "'quoted'", 'a "b"\r\nc; d', "Käse 🧀"]
-)
+@pytest.mark.parametrize("title", [*FORMULAS, "'=1+1", "''@", "a;'=1", "'quoted'", 'a "b"\r\nc; d', "Käse 🧀"])
 def test_an_exported_link_is_imported_with_the_same_values(title: str) -> None:
     at = datetime(2030, 1, 1, 12, 0, 0, 123456, tzinfo=UTC)
     link = Link(
@@ -231,3 +231,11 @@ def test_links_are_never_skipped_like_a_title() -> None:
 def test_japanese_and_western_files_from_excel_are_told_apart(title: str, encoding: str) -> None:
     table = read_table(io.BytesIO(f"url,title\r\nhttps://example.com/,{title}\r\n".encode(encoding)))
     assert [row.cells[1] for row in table.rows] == [title]
+
+
+@pytest.mark.parametrize("separator", [",", ";"])
+@pytest.mark.parametrize("text", FORMULAS)
+def test_an_export_has_no_formulas_with_either_separator(text: str, separator: str) -> None:
+    table = format_rows([["cat", escape_formula(text), "dog"]])
+    cells = [cell for row in csv.reader(io.StringIO(table, newline=""), delimiter=separator) for cell in row]
+    assert [cell for cell in cells if cell.startswith(("=", "+", "-", "@"))] == []
