@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from enum import Enum
 
-from urlshortener.messages import with_plain_numbers
+from urlshortener.messages import Message, with_plain_numbers
 
 
 class Level(Enum):
@@ -39,3 +39,11 @@ def note(subject: str, description: str, advice: str = "") -> Finding:
 
 def error(subject: str, description: str, advice: str = "") -> Finding:
     return Finding(subject, Level.ERROR, description, advice)
+
+
+def format_size(size: int) -> Message:
+    """Return a number of bytes in the largest unit of which there are at least ten, rounded down."""
+    for unit, factor in (("GiB", 2**30), ("MiB", 2**20), ("KiB", 2**10)):
+        if size >= 10 * factor:
+            return Message("%(number)s %(unit)s", number=size // factor, unit=unit)
+    return Message("%(number)s bytes", number=size)

@@ -70,7 +70,7 @@ async def test_the_clicks_of_several_links_are_read_without_their_breakdown(arch
     await archive.save(day(2030, 1, 5), {"cat": {"8c": 4, "8b": 1, "0QR code": 2, "1DE": 3}, "dog": {"8c": 1}})
     await archive.save(day(2030, 1, 6), {"cat": {"8c": 1}})
     assert await archive.find_clicks(["cat", "elk"], day(2030, 1, 5), day(2030, 1, 5)) == {
-        "cat": [(day(2030, 1, 5), DayClicks(4, bots=1, qr_scans=2))]
+        "cat": [(day(2030, 1, 5), DayClicks(4, bots=1))]
     }
 
 

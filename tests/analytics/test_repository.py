@@ -474,7 +474,7 @@ async def test_the_clicks_of_several_links_are_read_in_one_request(stats: Analyt
     )
     await record(stats, event(4, at=NOON - 3 * DAY), event(5, "elk"))
     assert await stats.clicks_by_day(["cat", "dog", "fox"], TODAY - 2, TODAY) == {
-        "cat": {TODAY - 1: DayClicks(1), TODAY: DayClicks(2, qr_scans=1)},
+        "cat": {TODAY - 1: DayClicks(1), TODAY: DayClicks(2)},
         "dog": {TODAY: DayClicks(1, bots=1)},
     }
     assert await stats.clicks_by_day([], TODAY, TODAY) == await stats.clicks_by_day(["cat"], 0, 9) == {}

@@ -179,7 +179,7 @@ async def test_problems_of_redis_and_missing_counts_are_reported(
         await store.close()
     redis_server.ask("CONFIG", "SET", "maxmemory", str(int(1.02 * redis_server.ask("INFO", "memory")["used_memory"])))
     try:
-        assert has((await examine(environment))[0], "ERROR", "bytes: if it is full")
+        assert has((await examine(environment))[0], "ERROR", "if it is full")
     finally:
         redis_server.ask("CONFIG", "SET", "maxmemory", "0")
     assert code == 1

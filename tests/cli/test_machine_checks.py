@@ -15,7 +15,7 @@ import pytest
 from tests.end_to_end.systems import WITH_KEY, System
 from urlshortener.cli import doctor, machine_checks, public_url_check
 from urlshortener.clock import utc_now
-from urlshortener.findings import Finding, Level
+from urlshortener.findings import Finding, Level, format_size
 from urlshortener.settings import Settings
 
 
@@ -29,7 +29,7 @@ async def test_a_folder_with_data_must_be_writable_and_have_free_space(
     settings = Settings.read({"DATA_DIR": str(tmp_path)})
     assert _has(await machine_checks.check_disk(settings), Level.OK, "writable")
     monkeypatch.setattr(machine_checks, "_MIN_FREE_BYTES", 1 << 60)
-    assert _has(await machine_checks.check_disk(settings), Level.ERROR, "MiB are free")
+    assert _has(await machine_checks.check_disk(settings), Level.ERROR, "are free")
 
     full = Settings.read({"DATA_DIR": "/proc/self"})  # where nobody can create files
     assert _has(await machine_checks.check_disk(full), Level.ERROR, "/proc/self")
@@ -133,3 +133,10 @@ async def test_the_end_of_the_certificate_is_checked(
         assert _has(await _check(url, data), Level.ERROR, "its certificate is not valid: self-signed certificate")
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "certificate.pem"))
         assert _has(await _check(url, data), level, f"its certificate ends in {days - 1} days")
+
+
+@pytest.mark.parametrize(
+    ("size", "text"), [(0, "0 bytes"), (335_872, "328 KiB"), (5 * 2**30, "5,120 MiB"), (71 * 2**30 + 1, "71 GiB")]
+)
+def test_a_size_is_shown_in_a_suitable_unit(size: int, text: str) -> None:
+    assert format_size(size) == text

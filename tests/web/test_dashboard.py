@@ -344,7 +344,7 @@ async def test_a_full_list_has_at_most_60_kb(browser: httpx.AsyncClient, archive
             code=f"link{number}",
         )
     for ago in range(10, 30):
-        clicks = {f"link{number}": {"8c": ago * 37 % 101, "0QR code": 1} for number in range(26)}
+        clicks = {f"link{number}": {"8c": ago * 37 % 101} for number in range(26)}
         await archive.save(day_number(clock.at.date()) - ago, clicks)
     for language in LANGUAGES:
         assert len((await browser.get("/ui", headers={"Accept-Language": language})).content) < 60_000
@@ -404,7 +404,7 @@ async def test_the_page_of_a_link_shows_its_clicks(
     page = await browser.get("/ui/links/cat")
     assert figures(page)["Clicks by people"] == "3"
     assert "v-75" in page.text, "the graph has the scale 0 to 4"
-    assert "3 clicks" in text_of(await browser.get("/ui"))
+    assert "Total clicks 3 " in text_of(await browser.get("/ui"))
 
 
 async def test_bots_are_counted_apart(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
@@ -414,7 +414,7 @@ async def test_bots_are_counted_apart(browser: httpx.AsyncClient, stats: SqliteA
     for period in ("today", "week", "7d"):
         shown = figures(await browser.get("/ui/links/cat", params={"period": period}))
         assert (shown["Clicks by people"], shown["By bots, not included"]) == ("1", "2")
-    assert "1 click " in text_of(await browser.get("/ui"))
+    assert "Total clicks 1 " in text_of(await browser.get("/ui"))
 
 
 @pytest.mark.parametrize(

@@ -32,15 +32,15 @@ async def test_the_list_shows_the_clicks_of_each_link(
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await shorten(browser, "https://example.com/", code="dog")
-    events = [access_event("cat", number, clock.at - timedelta(days=number), via="qr") for number in range(3)]
+    events = [access_event("cat", number, clock.at - timedelta(days=number)) for number in range(3)]
     await stats.record([*events, access_event("cat", 3, clock.at, user_agent="curl/8.0")])
     await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 5, "8b": 1}})
     page = text_of(await browser.get("/ui"))
-    assert "7 in 30 days 3 by QR code 3 clicks in total Last click: Nov 23, 2026" in page
-    assert "3 in 7 days" in text_of(await browser.get("/ui?period=7d"))
+    assert "Last 30 days 7 Total clicks 3 Last click Nov 23, 2026" in page
+    assert "Last 7 days 3" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
     assert 'href="/ui/links/cat?why=1#why"' in (await browser.get("/ui")).text
-    assert "dog Nov 23, 2026 example.com/ 0 clicks" in page
+    assert "dog Nov 23, 2026 example.com/ Total clicks 0" in page
 
 
 @pytest.mark.parametrize("is_slow", [True, False])

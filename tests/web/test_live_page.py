@@ -14,7 +14,7 @@ from urlshortener.analytics.delayed_clicks import DelayedClicks
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.web.dashboard import live_page
-from urlshortener.web.dashboard.live_history import LiveHistory
+from urlshortener.web.dashboard.live_history import LiveHistory, RecentLinks
 
 
 async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
@@ -48,6 +48,34 @@ async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
     clock.advance(hours=15)  # past midnight
     page = text_of(await browser.get("/ui/live"))
     assert "Counted0" in page and "shows 2 clicks" in page
+
+
+async def test_the_page_names_the_links_that_were_just_clicked(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
+    await stats.record([access_event("cat", 0, clock.at), access_event("dog", 1, clock.at)])
+    assert "Just clicked" not in text_of(await browser.get("/ui/live"))
+    await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0"), access_event("fox", 3, clock.at)])
+    page = text_of(await browser.get("/ui/live"))
+    assert "Clicks today cat2 fox1" in page
+    assert "dog" not in page
+
+
+def test_a_link_is_recent_for_a_minute_after_its_click() -> None:
+    recent = RecentLinks()
+    for at, clicks in ((0, {}), (1, {"cat": 1}), (40, {"cat": 1, "dog": 2}), (62, {"cat": 1, "dog": 2})):
+        recent.add(at, clicks)
+    assert recent.latest() == [("dog", 2)]
+    recent.add(1_000, {"cat": 5, "dog": 2})  # nobody had the page open, so the time of these clicks is unknown
+    assert recent.latest() == []
+
+
+def test_a_new_click_replaces_the_link_that_was_clicked_longest_ago() -> None:
+    recent = RecentLinks()
+    for count in range(7):
+        recent.add(count, {f"link-{number}": 10 - number for number in range(count)})
+    assert [code for code, _ in recent.latest()] == ["link-1", "link-2", "link-3", "link-4", "link-5"]
 
 
 @pytest.mark.parametrize("interval", [1.0, 1.08, 6.0])

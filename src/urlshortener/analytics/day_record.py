@@ -24,7 +24,6 @@ from heapq import nlargest
 
 import msgspec
 
-from urlshortener.analytics.sources import QR_CODE
 from urlshortener.analytics.user_agents import OTHER
 
 DayRecord = Mapping[str, int]
@@ -35,7 +34,6 @@ class DayClicks(msgspec.Struct, frozen=True, gc=False):
 
     clicks: int = msgspec.field(default=0, name="8c")  # bots included
     bots: int = msgspec.field(default=0, name="8b")
-    qr_scans: int = msgspec.field(default=0, name="0" + QR_CODE)
 
 
 NO_CLICKS = DayClicks()

@@ -272,6 +272,15 @@ class AnalyticsService:
         # Filter by space: earlier versions stored the links of every space in the first space's ranking.
         return await self._spaces.select(space, page), len(links)
 
+    async def clicks_of_today(self) -> Mapping[str, int]:
+        """Return today's clicks on the links of the first space by code, including those of bots.
+
+        If more than 1,000 links were followed today, the result may lack the less clicked ones.
+        """
+        today = day_number(self.today)
+        record = (await self._repository.days(TOP_LINKS, today, today)).get(today, {})
+        return {key[1:]: clicks for key, clicks in record.items() if key[0] == LINK and len(key) > 1}
+
     async def top_links(self, period: Period, limit: int) -> Mapping[str, int]:
         """Return how often people followed the most clicked links of the first space, by code, most clicks first.
 

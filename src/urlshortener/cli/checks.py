@@ -10,7 +10,7 @@ from urlshortener.analytics.repository import Gap
 from urlshortener.bootstrap import backends, move
 from urlshortener.cli.reconcile import find_gaps
 from urlshortener.events.spool import diagnostics as spool_diagnostics
-from urlshortener.findings import Finding, error, note, ok
+from urlshortener.findings import Finding, error, format_size, note, ok
 from urlshortener.messages import Message, plural
 from urlshortener.settings import Settings, find_misspelled
 
@@ -211,14 +211,14 @@ async def check_spool(settings: Settings) -> list[Finding]:
         if spool.bytes
         else ""
     )
-    description = Message("%(bytes)s bytes of buffered clicks%(age)s", bytes=spool.bytes, age=age)
+    description = Message("%(size)s of buffered clicks%(age)s", size=format_size(spool.bytes), age=age)
     findings = [ok(subject, description)]
     if spool.bytes > _NEARLY_FULL * settings.spool_max_bytes or spool.free_bytes < settings.spool_max_bytes // 100:
         size = Message(
-            "%(bytes)s of %(max)s bytes used, %(free)s bytes free on the volume",
-            bytes=spool.bytes,
-            max=settings.spool_max_bytes,
-            free=spool.free_bytes,
+            "%(used)s of %(max)s used, %(free)s free on the volume",
+            used=format_size(spool.bytes),
+            max=format_size(settings.spool_max_bytes),
+            free=format_size(spool.free_bytes),
         )
         description = Message("is nearly full (%(size)s): new events will soon be lost", size=size)
         advice = Message("Restore the broker, or enlarge the volume and SPOOL_MAX_BYTES.")
@@ -287,7 +287,9 @@ def _check_redis(host: "RedisHost", *, has_master: bool, has_sentinels: bool) ->
             return [error(subject, Message("replica without a connection to its master"), advice)]
         return [ok(subject, Message("replica, connected to its master"))]
     description = Message(
-        "master, %(replicas)s replicas connected, %(bytes)s bytes", replicas=host.replicas, bytes=host.used_bytes
+        "master, %(replicas)s replicas connected, uses %(size)s",
+        replicas=host.replicas,
+        size=format_size(host.used_bytes),
     )
     findings = [ok(subject, description)]
     if host.policy not in ("noeviction", ""):
@@ -296,9 +298,9 @@ def _check_redis(host: "RedisHost", *, has_master: bool, has_sentinels: bool) ->
         findings.append(error(subject, description, advice))
     if host.max_bytes and host.used_bytes > _NEARLY_FULL * host.max_bytes:
         description = Message(
-            "uses %(bytes)s of %(max)s bytes: if it is full, nothing is counted",
-            bytes=host.used_bytes,
-            max=host.max_bytes,
+            "uses %(used)s of %(max)s: if it is full, nothing is counted",
+            used=format_size(host.used_bytes),
+            max=format_size(host.max_bytes),
         )
         findings.append(error(subject, description, Message("Raise maxmemory.")))
     if not host.has_append_only_file:
@@ -338,4 +340,4 @@ def _check_file(subject: str, path: str) -> Finding:
     if not file.exists():
         description = Message("%(file)s does not exist yet", file=file)
         return note(subject, description, Message("`urlshortener run` creates it."))
-    return ok(subject, Message("%(file)s, %(bytes)s bytes", file=file, bytes=file.stat().st_size))
+    return ok(subject, Message("%(size)s in %(file)s", file=file, size=format_size(file.stat().st_size)))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from urlshortener.bootstrap import folder_checks
 from urlshortener.errors import ConfigError
-from urlshortener.findings import Finding, error, note, ok
+from urlshortener.findings import Finding, error, format_size, note, ok
 from urlshortener.messages import Message
 from urlshortener.settings import Settings
 
@@ -42,8 +42,8 @@ def _check_folder(folder: Path, min_free_bytes: int) -> Finding:
         advice = Message(
             "Free some space, or enlarge the disk. When it is full, links cannot be created, and clicks are lost."
         )
-        return error(subject, Message("only %(free)s MiB are free", free=free // 2**20), advice)
-    return ok(subject, Message("writable, %(free)s MiB free", free=free // 2**20))
+        return error(subject, Message("only %(free)s are free", free=format_size(free)), advice)
+    return ok(subject, Message("writable, %(free)s free", free=format_size(free)))
 
 
 async def check_clock(_: Settings) -> list[Finding]:

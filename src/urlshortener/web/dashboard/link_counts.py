@@ -21,7 +21,6 @@ class LinkCounts:
     total: int = 0  # since the link was created
     last_click_at: datetime | None = None
     by_day: Sequence[int] = ()  # in the period of the view, which ends today; empty without clicks
-    qr_scans: int = 0  # in the same period
 
     @property
     def recent(self) -> int:
@@ -44,13 +43,8 @@ async def read_counts(
     counts = {}
     for code in codes:
         total = totals.get(code, LinkStats(code, 0, 0, 0, None))
-        by_day = recent.get(code, [])
-        counts[code] = LinkCounts(
-            total.access_count - total.bots,
-            total.last_accessed_at,
-            [day.clicks - day.bots for day in by_day],
-            sum(day.qr_scans for day in by_day),
-        )
+        by_day = [day.clicks - day.bots for day in recent.get(code, [])]
+        counts[code] = LinkCounts(total.access_count - total.bots, total.last_accessed_at, by_day)
     return counts
 
 

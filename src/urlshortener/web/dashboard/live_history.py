@@ -1,10 +1,12 @@
-"""The counts of the last minute, for the graphs on the page "Live"."""
+"""The counts of the last minute, for the page "Live"."""
 
 from collections import deque
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
 SHOWN_SECONDS = 60
+_MAX_LINKS = 5
 
 
 class _Sample(NamedTuple):
@@ -60,3 +62,25 @@ class LiveHistory:
             for old, new in pairwise(self._samples)
             if old.at <= at
         )
+
+
+class RecentLinks:
+    """Finds the links that were clicked in the last minute, by comparing samples of today's clicks."""
+
+    def __init__(self) -> None:
+        self._clicks: Mapping[str, int] = {}
+        self._sampled_at = float("-inf")
+        self._clicked_at: dict[str, float] = {}
+
+    def add(self, at: float, clicks: Mapping[str, int]) -> None:
+        """Add a sample of today's clicks by code. `at` is in seconds."""
+        since = at - SHOWN_SECONDS
+        if self._sampled_at >= since:
+            self._clicked_at |= {code: at for code, count in clicks.items() if count != self._clicks.get(code)}
+        self._clicked_at = {code: time for code, time in self._clicked_at.items() if time >= since and code in clicks}
+        self._clicks, self._sampled_at = clicks, at
+
+    def latest(self) -> Sequence[tuple[str, int]]:
+        """Return the codes of the links that were clicked last with today's clicks, most clicks first."""
+        codes = sorted(self._clicked_at, key=lambda code: (self._clicked_at[code], self._clicks[code]))[-_MAX_LINKS:]
+        return sorted(((code, self._clicks[code]) for code in codes), key=lambda link: (-link[1], link[0]))

@@ -14,7 +14,7 @@ from urlshortener.errors import NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.chart import HEIGHT, bars, round_up
-from urlshortener.web.dashboard.live_history import SHOWN_SECONDS, LiveHistory
+from urlshortener.web.dashboard.live_history import SHOWN_SECONDS, LiveHistory, RecentLinks
 from urlshortener.web.dashboard.render import reader_zone, render
 
 _KEPT_SECONDS = 0.9  # the page asks every second
@@ -55,6 +55,7 @@ class LivePage:
         self._read_at = float("-inf")
         self._counts: LiveCounts | None = None
         self._history = LiveHistory()
+        self._recent_links = RecentLinks()
         self._unknown_at = float("-inf")  # the last time at which the number of waiting clicks was unknown
 
     async def show(self, request: Request, principal: Principal) -> Response:
@@ -73,6 +74,7 @@ class LivePage:
             counts=self._counts,
             systems=self._by_name(self._explainer.states()),
             history=self._history,
+            recent_links=self._recent_links.latest() if self._counts and self._counts.is_current else [],
             bars=bars,
             round_up=round_up,
             height=HEIGHT,
@@ -94,6 +96,7 @@ class LivePage:
     async def _read(self, loop_time: float) -> None:
         try:
             counted, waiting = await self._explainer.count_today()
+            self._recent_links.add(loop_time, await self._analytics.clicks_of_today())
         except Unavailable:
             self._counts = self._counts and replace(self._counts, waiting=None, is_current=False)
             self._unknown_at = loop_time
