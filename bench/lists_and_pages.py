@@ -211,6 +211,8 @@ def _pages(count: int) -> Mapping[str, str]:
         **{name: f"/ui?{query}" for name, query in _FILTERS.items()},
         "two characters without a match": "/ui?q=福袋",
         "two characters that every link has, most clicks": "/ui?q=ex&sort=clicks",
+        "two words that no link has both": "/ui?q=newsletter+giraffe",
+        "two words, 60,000 matches, all old": "/ui?q=newsletter+imported",
         "most clicks": "/ui?sort=clicks",
         "a tag of 1 link in 8, most clicks": "/ui?tag=shop&sort=clicks",
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",

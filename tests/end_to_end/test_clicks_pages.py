@@ -61,7 +61,7 @@ def test_unsaved_settings_are_kept_when_the_period_changes(chromium: Browser, sy
         for name in ("7 days", "30 days"):
             page.get_by_role("link", name=name).click()
             expect(page.get_by_role("link", name=name)).to_have_attribute("aria-current", "true")
-        page.get_by_text("other periods").click()
+        page.get_by_text("Last week and more").click()
         for field in page.locator(".dates input").all():
             field.fill(field.get_attribute("max") or "")
         page.get_by_role("button", name="Show", exact=True).click()
@@ -210,9 +210,11 @@ def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> No
         page.get_by_role("link", name="Choose another tag").click()
         rows = page.get_by_role("row").filter(has_text="advert")
         expect(rows.locator("data")).to_have_text(["1", "0", "1"])
-        page.get_by_role("button", name="Sort this page by clicks").click()
+        page.get_by_role("link", name="Sort this page by clicks").click()
         expect(rows.locator("th")).to_have_text(["advert a", "advert c", "advert b"])
-        page.get_by_text("other periods").click()
+        page.reload()  # the order is in the URL
+        expect(rows.locator("th")).to_have_text(["advert a", "advert c", "advert b"])
+        page.get_by_text("Last week and more").click()
         page.get_by_role("link", name="Last month").click()
         expect(rows.locator("td:nth-child(3)")).to_have_text(["0", "0", "0"])
 
@@ -223,9 +225,8 @@ def test_the_other_tags_are_loaded_if_one_fails(chromium: Browser, system: Syste
         page = context.new_page()
         sign_in(page, system)
         page.route(lambda url: "leaflet%20a" in url, lambda route: route.fulfill(status=503))
-        page.goto(f"{pages_of(system)}/ui/tags?period=7d")
-        expect(page.get_by_role("row").filter(has_text="leaflet").locator("td:nth-child(3)")).to_have_text(["–", "0"])
-        expect(page.get_by_role("button", name="Sort this page by clicks")).to_be_visible()
+        page.goto(f"{pages_of(system)}/ui/tags?period=7d&sort=clicks")
+        expect(page.get_by_role("row").filter(has_text="leaflet").locator("td:nth-child(3)")).to_have_text(["0", "–"])
 
 
 def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system: System) -> None:

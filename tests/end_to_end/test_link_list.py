@@ -60,6 +60,36 @@ def test_a_search_clears_the_selection_and_survives_escape(chromium: Browser, sy
             page.keyboard.press(key)
         expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
         expect(page.get_by_label("Search")).to_have_value(code)
+        page.keyboard.press("r")
+        expect(page.get_by_text("Enabled 1 link.")).to_be_visible()
+
+
+@pytest.mark.parametrize("uses_mouse", [False, True])
+def test_enter_opens_the_link_that_has_the_focus(chromium: Browser, system: System, uses_mouse: bool) -> None:
+    with new_page(chromium) as page:
+        row = open_list(page, system, 1).first
+        code = row.get_by_role("link").first.inner_text()
+        if uses_mouse:
+            row.get_by_role("checkbox").check()
+        else:
+            page.keyboard.press("Escape")
+            page.keyboard.press("j")
+        page.keyboard.press("Enter")
+        page.wait_for_url(f"**/ui/links/{code}")
+
+
+@pytest.mark.parametrize("is_tagged", [True, False])
+def test_the_tag_of_a_similar_link_follows_its_campaign(chromium: Browser, system: System, is_tagged: bool) -> None:
+    tags = ["banner", "autumn"] if is_tagged else ["banner"]
+    code = create_link(system, "https://example.com/?utm_campaign=autumn", tags=tags)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.get_by_role("link", name="Create a similar link").click()
+        page.get_by_role("textbox", name="Campaign name").fill("winter")
+        page.keyboard.press("Enter")
+        page.get_by_role("link", name="clicks and settings").click()
+        expect(page.locator("main .tag")).to_have_text(["banner", "winter"] if is_tagged else ["banner"])
 
 
 def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: System) -> None:

@@ -33,6 +33,13 @@ _FILTERS: Sequence[tuple[LinkFilter, Callable[[Link], bool]]] = (
     (LinkFilter("größe [X]*"), lambda link: link.title == _TITLES[2]),
     (LinkFilter("ΠΡΟΣΦΟΡΈ"), lambda link: link.title == _TITLES[3]),
     (LinkFilter("セール", tag="often"), lambda link: link.title == _TITLES[4] and "often" in link.tags),
+    (LinkFilter("sale summer", by_words=True), lambda link: link.title == _TITLES[1]),
+    (LinkFilter("夏 example セール", by_words=True), lambda link: link.title == _TITLES[4]),
+    (
+        LinkFilter("often B.example su", by_words=True),
+        lambda link: link.title == _TITLES[1] and "often" in link.tags and "b.example" in link.target,
+    ),
+    (LinkFilter(short_text="ル 夏", by_words=True), lambda link: link.title == _TITLES[4]),
     (LinkFilter(domain="b.example"), lambda link: "b.example" in link.target),
     (LinkFilter("sale", domain="b.example"), lambda link: link.title == _TITLES[1] and "b.example" in link.target),
     (LinkFilter("example", tag="old"), lambda link: "old" in link.tags),

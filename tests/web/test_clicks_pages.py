@@ -6,6 +6,7 @@ import html
 import io
 import re
 from datetime import date, timedelta
+from pathlib import Path
 
 import httpx
 import pytest
@@ -17,7 +18,10 @@ from urlshortener.analytics import link_groups
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
+from urlshortener.analytics.link_clicks import LinkClicks
+from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.links import sql_tags
 from urlshortener.web.dashboard import clicks, clicks_by_link, group_pages
 
@@ -139,7 +143,7 @@ async def test_the_list_of_tags_loads_the_clicks_of_a_period(
     assert "hx-get" not in tags.text
     urls = re.findall('hx-get="([^"]+)"', (await campaign.get(follow(tags, "7 days"))).text)
     pets, sale = [(await campaign.get(html.unescape(url), headers=REFRESH)).text for url in urls]
-    assert ">14</data>" in pets and "<td></td>" in pets  # too few earlier clicks to compare
+    assert ">14</data>" in pets and ">4 before<" in pets  # too few earlier clicks for a percentage
     assert ">21</data>" in sale and ">-50 %<" in sale and 'width="50%"' in sale
     monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
     assert ">at least " in (await campaign.get(html.unescape(urls[1]))).text
@@ -164,8 +168,8 @@ async def test_totals_and_downloads_have_a_time_limit(
 
 async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.AsyncClient) -> None:
     ended = text_of(await campaign.get("/ui/clicks?from=2026-11-20&to=2026-11-22"))
-    assert "previous period: Nov 17, 2026 – Nov 19, 2026." in ended
-    assert "previous period: Nov 22, 2026, up to the current time" in text_of(
+    assert "Previous period: Nov 17, 2026 – Nov 19, 2026" in ended
+    assert "Previous period: Nov 22, 2026, up to the current time" in text_of(
         await campaign.get("/ui/clicks?period=today")
     )
 
@@ -434,3 +438,24 @@ async def test_the_page_explains_why_a_test_with_curl_is_not_in_the_graph(
     assert "curl" not in text_of(await browser.get("/ui/links/cat"))
     await stats.record([access_event("cat", 0, clock.at, user_agent="curl/8.14.1")])
     assert "programs such as curl" in text_of(await browser.get("/ui/links/cat"))
+
+
+async def test_a_breakdown_shows_the_share_of_each_value(
+    browser: httpx.AsyncClient, archive: DayArchive, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    record = {"8c": 400, "1DE": 299, "1FR": 1, "1other": 100}
+    await archive.save(day_number(clock.at.date()) - 20, {"cat": record})
+    page = text_of(await browser.get("/ui/links/cat?period=30d"))
+    assert "Germany299 75 % France1 <1 % other100 25 %" in page
+
+
+async def test_the_order_of_the_tags_is_in_the_url(campaign: httpx.AsyncClient, tmp_path: Path, clock: Clock) -> None:
+    database = SqliteDatabase(tmp_path / "links.db")
+    await LinkClicks(database).save([LinkStats("cat", 5, 0, 5, clock.at), LinkStats("dog", 1, 0, 1, clock.at)])
+    await database.close()
+    by_clicks = await campaign.get(follow(await campaign.get("/ui/tags"), "Sort this page by clicks"))
+    assert re.findall('class="tag"[^>]*>([^<]+)', by_clicks.text) == ["spring sale", "pets"]
+    assert "sort=clicks" in follow(by_clicks, "7 days")
+    by_name = await campaign.get(follow(by_clicks, "Sort by name"))
+    assert re.findall('class="tag"[^>]*>([^<]+)', by_name.text) == ["pets", "spring sale"]

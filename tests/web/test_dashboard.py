@@ -238,7 +238,7 @@ async def test_the_search_covers_code_target_title_and_tags(browser: httpx.Async
     for text in ("FIRST", "alpha", "100%", "spring", "http://s.example/first", "s.example/first"):
         assert await found(browser, q=text) == ["first"], text
     assert set(await found(browser, q="example")) == {"first", "second"}
-    assert await found(browser, q="nothing") == await found(browser, q="a\0b") == []
+    assert await found(browser, q="nothing") == await found(browser, q="no\0thing") == []
 
 
 async def test_a_search_with_fewer_than_three_characters_finds_links(browser: httpx.AsyncClient) -> None:

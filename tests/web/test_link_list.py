@@ -40,7 +40,7 @@ async def test_the_list_shows_the_clicks_of_each_link(
     assert "Last 7 days 3" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
     assert 'href="/ui/links/cat?why=1#why"' in (await browser.get("/ui")).text
-    assert "dog Nov 23, 2026 example.com/ Total clicks 0" in page
+    assert "dog created Nov 23, 2026 example.com/ Total clicks 0" in page
 
 
 @pytest.mark.parametrize("is_slow", [True, False])
@@ -216,7 +216,7 @@ async def test_the_form_can_be_filled_like_an_existing_link(browser: httpx.Async
     page = await browser.get("/ui?like=cat")
     form = page.text.partition('<form class="card shorten"')[2].partition("</form>")[0]
     fields = dict(re.findall(r'<input id="(\w+)"[^>]* value="([^"]+)"', form))
-    assert fields == {"url": f"https://example.com{url}", "tags": "a, b", **SALE}
+    assert fields == {"url": f"https://example.com{url}", "title": "Cat", "tags": "a, b", **SALE}
     assert (await browser.get("/ui?like=unknown")).status_code == 200
 
 
@@ -234,12 +234,51 @@ def test_parameters_that_a_form_would_change_stay_in_the_url(query: str) -> None
     [
         ("Spring  Sale, 2027", "", ("spring sale 2027",)),
         ("x" * 70, "", ("x" * 64,)),
-        ("spring", "poster", ("poster",)),
+        ("spring", "poster", ("poster", "spring")),
+        ("spring-sale", "Spring sale", ("spring sale",)),
         (",", "", ()),
     ],
 )
-async def test_without_other_tags_the_campaign_becomes_the_tag(
+async def test_the_campaign_is_added_as_a_tag(
     browser: httpx.AsyncClient, links: Links, campaign: str, typed: str, tags: tuple[str, ...]
 ) -> None:
-    await shorten(browser, "https://example.com/", code="cat", utm_campaign=campaign, tags=typed)
+    await shorten(browser, "https://example.com/", code="cat", utm_campaign=campaign, tags=typed, campaign_tag="on")
     assert (await links.service.get(ADMIN, "cat")).tags == tags
+
+
+@pytest.mark.parametrize(
+    ("text", "codes"),
+    [
+        ("black friday poster", ["cat"]),
+        ("poster, BLACK", ["cat"]),
+        ("friday black", ["dog", "cat"]),
+        ("black print", ["cat"]),
+        ("black po", ["cat"]),
+        ("告知\u3000福袋", ["dog"]),
+        ('"friday black"', ["dog"]),
+        ("black giraffe", []),
+        ("black a b c d e f i k l", []),  # too many words to search for each
+    ],
+)
+async def test_a_search_finds_its_words_in_any_order_and_field(
+    browser: httpx.AsyncClient, text: str, codes: list[str]
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat", title="Black Friday (poster)", tags="print")
+    await shorten(browser, "https://example.com/", code="dog", title="Friday black 福袋の告知")
+    assert sorted(await found(browser, q=text), reverse=True) == codes
+
+
+async def test_all_links_that_match_some_words_can_be_changed(browser: httpx.AsyncClient) -> None:
+    for code, title in (("cat", "Black Friday"), ("dog", "Friday in black"), ("fox", "Black")):
+        await shorten(browser, "https://example.com/", code=code, title=title)
+    question = await change(browser, "/ui/change?q=black+friday", action="delete", all="yes")
+    assert "Delete 2 links?" in text_of(question)
+
+
+async def test_the_list_says_if_only_bots_have_followed_a_link(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    assert "only bots" not in text_of(await browser.get("/ui"))
+    await stats.record([access_event("cat", 0, clock.at, user_agent="curl/8.0")])
+    assert "Total clicks 0 only bots" in text_of(await browser.get("/ui"))

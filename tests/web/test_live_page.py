@@ -58,7 +58,7 @@ async def test_the_page_names_the_links_that_were_just_clicked(
     assert "Just clicked" not in text_of(await browser.get("/ui/live"))
     await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0"), access_event("fox", 3, clock.at)])
     page = text_of(await browser.get("/ui/live"))
-    assert "Clicks today cat2 fox1" in page
+    assert "including bots cat2 fox1" in page
     assert "dog" not in page
 
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from urlshortener.database.base import Database, fetch_all
 from urlshortener.links.selection import LinkFilter
-from urlshortener.links.sql_selection import FilterConditions, Term
+from urlshortener.links.sql_selection import FilterConditions, Spelling, Term
 from urlshortener.links.text_sample import TextSample
 
 SAMPLE_SIZE = 200
@@ -38,9 +38,7 @@ class SampledLinks:
 
     async def read(self, conditions: FilterConditions) -> Sequence[SampledLink]:
         """Return up to SAMPLE_SIZE random links, newest first. A full sample is cached for a minute."""
-        rest = (
-            replace(conditions.selection, text="", tag=None, domain=None) if conditions.terms else conditions.selection
-        )
+        rest = conditions.selection.without_terms if conditions.terms else conditions.selection
         read_at, sampled = self._by_rest.get(rest, (conditions.now, ()))
         if len(sampled) == SAMPLE_SIZE and abs(conditions.now - read_at) < _LIFETIME:
             return sampled
@@ -68,8 +66,12 @@ class FilterSample:
     def of(cls, conditions: FilterConditions, sampled: Sequence[SampledLink]) -> "FilterSample":
         """`sampled` is the result of `SampledLinks.read`."""
         texts, spellings = TextSample((link.text for link in sampled), SAMPLE_SIZE), conditions.spellings
-        parts = {text: texts.parts_to_look_up(text) for term in spellings for text in spellings[term]}
-        term_shares = {term: max(texts.share_found(*parts[text]) for text in spellings[term]) for term in spellings}
+        wanted = {text for term in spellings for spelling in spellings[term] for text in spelling}
+        conditions = replace(conditions, parts={text: texts.parts_to_look_up(text) for text in wanted})
+        term_shares = {
+            term: max(texts.share_found(*conditions.parts_of(spelling)) for spelling in spellings[term])
+            for term in spellings
+        }
         if "tag" in spellings:
             term_shares["tag"] = len(_with_term(sampled, "tag", spellings["tag"])) / SAMPLE_SIZE
         matching = matching_rest = [link for link in sampled if link.matches_rest]
@@ -78,7 +80,7 @@ class FilterSample:
         until, matches = conditions.until, set(matching)
         listed = (link for link in matching_rest if until is None or link.created_at < until)
         return cls(
-            replace(conditions, parts=parts),
+            conditions,
             matching_share=len(matching) / SAMPLE_SIZE,
             rest_share=len(matching_rest) / SAMPLE_SIZE,
             term_shares=term_shares,
@@ -121,8 +123,8 @@ class FilterSample:
         return frozenset(term for term, share in self.term_shares.items() if share >= min_share)
 
 
-def _with_term(sampled: Sequence[SampledLink], term: Term, spellings: Sequence[str]) -> list[SampledLink]:
+def _with_term(sampled: Sequence[SampledLink], term: Term, spellings: Sequence[Spelling]) -> list[SampledLink]:
     """Return the links that seem to have a term. This is close enough for an estimate, but not for a list."""
     endings = ("/", ":") if term == "domain" else ("",)  # so that example.co does not match example.com
-    wanted = [spelling.lower() + ending for spelling in spellings for ending in endings]
-    return [link for link in sampled if any(map(link.text.__contains__, wanted))]
+    wanted = [[text.lower() + ending for text in spelling] for spelling in spellings for ending in endings]
+    return [link for link in sampled if any(all(map(link.text.__contains__, texts)) for texts in wanted)]

@@ -1,7 +1,7 @@
 """Selects and sorts links for lists."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from uuid import UUID
 
@@ -9,6 +9,7 @@ from urlshortener.links.link import Link
 
 MIN_SEARCH_LENGTH = 3  # shorter texts cannot use the search index
 MAX_SCANNED_LINKS = 5_000  # a shorter text is searched for in this many of the newest links
+MAX_WORDS = 8  # a longer text is searched for as a whole
 STATES = ACTIVE, SCHEDULED, EXPIRED, DISABLED = "active", "scheduled", "expired", "disabled"
 DELETED = "deleted"  # only in lists: deleted links can be restored, but not changed
 SORTS = CREATED, CHANGED, CLICKS, LAST_CLICK = "created", "changed", "clicks", "last_click"
@@ -33,6 +34,18 @@ class LinkFilter:
     space: str | None = None  # None: all spaces. LinkService always sets the principal's space
     codes: tuple[str, ...] | None = None  # only links with one of these codes
     short_text: str = ""  # like `text`, but of any length, and only among the MAX_SCANNED_LINKS newest links
+    by_words: bool = False  # the words of the text may be in any order and field; see `search_words`
+
+    @property
+    def required_texts(self) -> tuple[str, ...]:
+        """The texts that a link must contain, the longest first."""
+        text = self.text or self.short_text
+        return search_words(text) if self.by_words else (text,)
+
+    @property
+    def without_terms(self) -> "LinkFilter":
+        """This filter without its text, tag and domain."""
+        return replace(self, text="", by_words=False, tag=None, domain=None)
 
     @property
     def scope(self) -> "LinkFilter":
@@ -49,6 +62,12 @@ def normalise_search(text: str) -> str:
     The searched text contains the tags as a JSON list, so almost every link would match this punctuation.
     """
     return text.strip(' \t\r\n[]",')
+
+
+def search_words(text: str) -> tuple[str, ...]:
+    """Split a search text into its distinct words, the longest first. A text with too many words is not split."""
+    words = dict.fromkeys(filter(None, (word.strip(",") for word in text.split())))
+    return tuple(sorted(words, key=len, reverse=True)) if 0 < len(words) <= MAX_WORDS else (text,)
 
 
 @dataclass(frozen=True, slots=True)

@@ -166,7 +166,7 @@ class SqlLinkLists:
             return True
         if selection.state == DELETED:  # the index that a scan reads has no deleted links
             return False
-        return await self.count(replace(selection, text="", tag=None, domain=None), _MANY) == _MANY
+        return await self.count(selection.without_terms, _MANY) == _MANY
 
     async def _sample(self, conditions: FilterConditions) -> FilterSample:
         sample = FilterSample.of(conditions, await self._sampled.read(conditions))

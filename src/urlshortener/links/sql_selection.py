@@ -1,11 +1,11 @@
 """Converts a filter for links to SQL conditions."""
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import lru_cache
-from itertools import product
+from itertools import chain, product
 from typing import Any, Literal
 from uuid import UUID
 
@@ -24,7 +24,7 @@ from urlshortener.database.schema import (
 from urlshortener.database.search import LinkSearch, SearchScope
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
-from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter
+from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, MIN_SEARCH_LENGTH, SCHEDULED, LinkFilter
 from urlshortener.links.target_url import escaped_spellings
 from urlshortener.principal import FIRST_SPACE
 
@@ -32,6 +32,9 @@ Conditions = Sequence[ColumnElement[bool]]
 
 Term = Literal["text", "tag", "domain"]
 """A field of a filter whose index does not return links in the order of a list."""
+
+Spelling = tuple[str, ...]
+"""Texts that are all in a link with a term. There are several if a text is searched for by words."""
 
 IS_NOT_DELETED = links.c.deleted_at.is_(None)
 IS_RESTORABLE = and_(links.c.deleted_at.is_not(None), links.c.target != PURGED_TARGET)
@@ -41,6 +44,7 @@ _TERMS: Sequence[Term] = ("text", "tag", "domain")
 _TAGS = type_coerce(links.c.tags, Text)
 _HAS_SHORT_TARGET = func.length(links.c.target) <= SEARCHED_LENGTH
 _SAMPLED = links.alias("sampled")
+_MAX_LOOKED_UP_WORDS = 3  # each further word would multiply the number of spellings
 _CACHE_SIZE = 8  # a list and its total need the same conditions in several statements, and building them is slow
 
 
@@ -52,7 +56,7 @@ class FilterConditions:
     selection: LinkFilter
     now: datetime
     until: datetime | None = None  # if set, lookups may skip links that were created later
-    parts: Mapping[str, Sequence[str]] = field(default_factory=dict)  # only these parts of a spelling are looked up
+    parts: Mapping[str, Sequence[str]] = field(default_factory=dict)  # only these parts of a text are looked up
 
     @property
     def terms(self) -> frozenset[Term]:
@@ -65,12 +69,13 @@ class FilterConditions:
         return frozenset(term for term, value in zip(_TERMS, values, strict=True) if value is not None)
 
     @property
-    def spellings(self) -> Mapping[Term, Sequence[str]]:
+    def spellings(self) -> Mapping[Term, Sequence[Spelling]]:
         """For each term, the ways in which it can appear in the searched text of a link."""
-        spellings = {
-            "text": _spellings_of(self.selection.text),
-            "tag": [_as_json(self.selection.tag or "")],
-            "domain": [f"{before}{self.selection.domain}" for before in "/."],
+        words = [word for word in self.selection.required_texts if len(word) >= MIN_SEARCH_LENGTH]
+        spellings: dict[Term, Sequence[Spelling]] = {
+            "text": list(product(*map(_spellings_of, words[:_MAX_LOOKED_UP_WORDS]))),
+            "tag": [(_as_json(self.selection.tag or ""),)],
+            "domain": [(f"{before}{self.selection.domain}",) for before in "/."],
         }
         return {term: spellings[term] for term in self.terms}
 
@@ -83,6 +88,10 @@ class FilterConditions:
     def can_search_periods(self) -> bool:
         """Whether `created_since` makes a search faster, because the search index contains the time of creation."""
         return bool(self.terms - {"tag"}) and not self.database.search.finds_newest_texts
+
+    def parts_of(self, texts: Iterable[str]) -> Sequence[str]:
+        """Return the parts of these texts that are looked up."""
+        return [part for text in texts for part in self.parts.get(text, [text])]
 
     def created_since(self, time: datetime) -> "FilterConditions":
         """Return the conditions for the matches that were created at this time or later."""
@@ -145,12 +154,15 @@ class FilterConditions:
     def _look_up_texts(self, terms: Collection[Term], scope: SearchScope) -> ColumnElement[bool]:
         """Look up all terms in the search index. Combining it with the index of tags would be slower."""
         combinations = product(*(self.spellings[term] for term in sorted(terms)))
-        alternatives = [[part for text in texts for part in self.parts.get(text, [text])] for texts in combinations]
+        alternatives = [self.parts_of(chain(*spellings)) for spellings in combinations]
         return self.database.search.look_up_texts(alternatives, scope)
 
     def _recheck(self, term: Term) -> ColumnElement[bool]:
         """Like `_check`, for links that an index has found. It is faster if most of them have the term."""
-        return _recheck_text(self.database.search, self.selection.text) if term == "text" else self._check(term)
+        return self._has_texts(_recheck_text) if term == "text" else self._check(term)
+
+    def _has_texts(self, has_text: Callable[[LinkSearch, str], ColumnElement[bool]]) -> ColumnElement[bool]:
+        return and_(*(has_text(self.database.search, text) for text in self.selection.required_texts))
 
     def _check(self, term: Term) -> ColumnElement[bool]:
         """Return the condition for a term that checks each link."""
@@ -158,7 +170,7 @@ class FilterConditions:
         if term == "tag":
             return _has_tag(value)
         if term == "text":
-            return _has_text(self.database.search, value)
+            return self._has_texts(_has_text)
         return without_index(_leads_to(value))
 
     def _state(self) -> Conditions:
@@ -182,7 +194,7 @@ class FilterConditions:
         if selection.target is not None:
             conditions.append(links.c.target == selection.target)
         if selection.short_text:
-            conditions.append(without_index(_has_text(self.database.search, selection.short_text)))
+            conditions.append(without_index(self._has_texts(_has_text)))
             conditions.extend(map(self._check, sorted(self._given_terms)))
         if selection.codes is not None:
             conditions.append(self.database.any_of(links.c.code, list(filter(is_link_key, selection.codes))))

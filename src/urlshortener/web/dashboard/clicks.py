@@ -86,6 +86,7 @@ class View:
     value: tuple[str, str] | None = None  # a dimension and a value: show only clicks with this value
     is_explained: bool = False
     start: str = ""  # the name at which the list of tags begins
+    is_sorted: bool = False  # whether the list of tags is sorted by clicks
 
     @classmethod
     def read(
@@ -113,6 +114,8 @@ class View:
             query["why"] = "1"
         if view.start:
             query["start"] = view.start
+        if view.is_sorted:
+            query["sort"] = "clicks"
         return f"{view.path}?{urlencode(query)}" if query else view.path
 
     @property
@@ -213,6 +216,7 @@ class GroupTotal:
 
     clicks: int
     change: str  # from the previous period, such as `+12 %`; empty if it is unknown or misleading
+    previous: int | None  # the clicks in that period, if they are known
     percent_of_all: int  # of the clicks on all links
 
 
@@ -259,7 +263,9 @@ class ClicksReader:
         clicks = sum(count for _, count in series.buckets)
         all_clicks = of_all[ALL_LINKS].access_count - of_all[ALL_LINKS].bots
         previous = None if series.previous is None else sum(series.previous)
-        return GroupTotal(clicks, _format_change(clicks, previous), 100 * clicks // max(all_clicks, clicks, 1))
+        return GroupTotal(
+            clicks, _format_change(clicks, previous), previous, 100 * clicks // max(all_clicks, clicks, 1)
+        )
 
     async def explain(self, view: View, code: str | None = None) -> Sequence[str]:
         """Return sentences that explain the clicks, if the view shows them. This also works during an outage."""

@@ -56,12 +56,15 @@ class GroupPages:
         could take seconds.
         """
         first = request.query_params.get("start", "").strip()[:MAX_TAG_LENGTH]
-        view = replace(self._view_of_tags(request), start=first)
+        view = replace(self._view_of_tags(request), start=first, is_sorted=request.query_params.get("sort") == "clicks")
         period = self._clicks.periods(view, is_group=True)[0] if view.period_parameters else None
         tags = await self._links.tag_summaries(principal, first, _TAGS_ON_A_PAGE + 1)
+        shown = list(tags[:_TAGS_ON_A_PAGE])
+        if view.is_sorted:  # with a period, the browser sorts them again
+            shown.sort(key=lambda tag: -1 if tag.clicks is None else tag.clicks, reverse=True)
         return await render(
             "tags.html",
-            tags=tags[:_TAGS_ON_A_PAGE],
+            tags=shown,
             first=first,
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
             max_length=MAX_TAG_LENGTH,

@@ -21,6 +21,7 @@ class LinkCounts:
     total: int = 0  # since the link was created
     last_click_at: datetime | None = None
     by_day: Sequence[int] = ()  # in the period of the view, which ends today; empty without clicks
+    bots: int = 0  # not included in the other numbers
 
     @property
     def recent(self) -> int:
@@ -44,7 +45,7 @@ async def read_counts(
     for code in codes:
         total = totals.get(code, LinkStats(code, 0, 0, 0, None))
         by_day = [day.clicks - day.bots for day in recent.get(code, [])]
-        counts[code] = LinkCounts(total.access_count - total.bots, total.last_accessed_at, by_day)
+        counts[code] = LinkCounts(total.access_count - total.bots, total.last_accessed_at, by_day, total.bots)
     return counts
 
 

@@ -32,7 +32,8 @@ FORWARD_QUERY_LABELS = {
     MERGE: Message("Always pass on"),
     NEVER: Message("Never pass on"),
 }
-NEW_LINK_FIELDS = ("url", "code", "title", "tags", "note", "reuse", *PARAMETERS)
+NEW_LINK_FIELDS = ("url", "code", "title", "tags", "note", "reuse", "campaign_tag", *PARAMETERS)
+EMPTY_FORM = {"campaign_tag": "on"}
 
 
 def read_new_link(form: Mapping[str, str]) -> NewLink:
@@ -42,17 +43,28 @@ def read_new_link(form: Mapping[str, str]) -> NewLink:
         code=form.get("code") or None,
         title=form.get("title"),
         note=form.get("note"),
-        tags=split_tags(form.get("tags", "")) or _campaign_as_tag(form),
+        tags=_tags_of(form),
         reuse=bool(form.get("reuse")),
     )
 
 
-def _campaign_as_tag(form: Mapping[str, str]) -> list[str]:
-    """Return the campaign in the form as a list of one tag. The list is empty if that tag would be invalid."""
+def _tags_of(form: Mapping[str, str]) -> list[str]:
+    """Return the tags in the form, and the campaign if it is to become a tag."""
+    tags, campaign = split_tags(form.get("tags", "")), _campaign_as_tag(form)
+    is_new = _letters_of(campaign) not in map(_letters_of, tags)  # `spring sale` already stands for `spring-sale`
+    return [*tags, campaign] if campaign and is_new and form.get("campaign_tag") else tags
+
+
+def _letters_of(tag: str) -> str:
+    return "".join(filter(str.isalnum, tag.lower()))
+
+
+def _campaign_as_tag(fields: Mapping[str, str]) -> str:
+    """Return the tag for the field `utm_campaign`, or an empty string if that tag would be invalid."""
     try:
-        return [normalise_tag(" ".join(split_tags(form.get("utm_campaign", "")))[:MAX_TAG_LENGTH])]
+        return normalise_tag(" ".join(split_tags(fields.get("utm_campaign", "")))[:MAX_TAG_LENGTH])
     except InvalidRequest:
-        return []
+        return ""
 
 
 def target_of(form: Mapping[str, str]) -> str:
@@ -61,9 +73,19 @@ def target_of(form: Mapping[str, str]) -> str:
 
 
 def similar_link_form(link: Link) -> dict[str, str]:
-    """The fields of the form for a new link with the same target, campaign parameters and tags."""
+    """The fields of the form for a new link with the same target, campaign parameters, title and tags.
+
+    The tag of the campaign is not among the tags, so that it follows a change of the campaign.
+    """
     url, parameters = split_parameters(link.target)
-    return {"url": url, "tags": ", ".join(link.tags), **parameters}
+    campaign = _campaign_as_tag(parameters)
+    return {
+        "url": url,
+        "title": " ".join((link.title or "").splitlines()),
+        "tags": ", ".join(tag for tag in link.tags if tag != campaign),
+        "campaign_tag": "on" if not campaign or campaign in link.tags else "",
+        **parameters,
+    }
 
 
 def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:

@@ -25,6 +25,7 @@ from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import read_counts
 from urlshortener.web.dashboard.link_form import (
+    EMPTY_FORM,
     FORWARD_QUERY_LABELS,
     NEW_LINK_FIELDS,
     error_messages,
@@ -86,7 +87,7 @@ class LinkPages:
         The query parameter `like` has the code of a link with which to fill the form.
         """
         existing = await self._find_link(request, principal, "like")
-        return await self._list_page(request, principal, similar_link_form(existing) if existing else {})
+        return await self._list_page(request, principal, similar_link_form(existing) if existing else EMPTY_FORM)
 
     async def create(self, request: Request, principal: Principal) -> Response:
         """Create a link. After an error, show the form again with everything that was typed.
@@ -121,7 +122,7 @@ class LinkPages:
 
     async def show_failed_change(self, request: Request, principal: Principal, failed: FailedChange) -> Response:
         """Show the list again after an error, with the same links selected, and everything that was typed."""
-        return await self._list_page(request, principal, {}, failed=failed)
+        return await self._list_page(request, principal, EMPTY_FORM, failed=failed)
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the clicks and the settings of a link, or send its clicks as a CSV file."""

@@ -26,6 +26,7 @@ from urlshortener.links.selection import (
     SCHEDULED,
     LinkFilter,
     normalise_search,
+    search_words,
 )
 from urlshortener.links.target_url import normalise_domain
 from urlshortener.messages import Message
@@ -94,9 +95,15 @@ class ListView:
 
     @property
     def short_text(self) -> str:
-        """The search text if it is too short for the search index, or else an empty string."""
+        """The search text if its words are too short for the search index, or else an empty string."""
         text = normalise_search(self.q)
-        return text if len(text) < MIN_SEARCH_LENGTH else ""
+        longest = search_words(text)[0] if self._is_by_words else text
+        return text if len(longest) < MIN_SEARCH_LENGTH else ""
+
+    @property
+    def _is_by_words(self) -> bool:
+        """Whether the search has several words. In quotation marks, they must follow each other."""
+        return len(normalise_search(self.q).split()) > 1 and not self.q.startswith('"')
 
     @property
     def searched_domain(self) -> str:
@@ -127,6 +134,7 @@ class ListView:
         return LinkFilter(
             text="" if self.short_text else self.q,
             short_text=self.short_text,
+            by_words=self._is_by_words,
             tag=self.tag or None,
             domain=self.domain or None,
             target=self.target or None,

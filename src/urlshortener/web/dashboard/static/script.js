@@ -39,6 +39,7 @@ function prepare(root) {
     const isParent = location.pathname.startsWith(link.pathname === "/ui" ? "/ui/links/" : `${link.pathname}/`);
     link.ariaCurrent = link.pathname === location.pathname ? "page" : isParent ? "true" : null;
   }
+  for (const box of root.querySelectorAll("[data-select-all]")) box.checked = !root.querySelector(".links [type=checkbox]:not(:checked)");
   showShortcuts();
   for (const notice of root.querySelectorAll("[data-assumed-origin]")) notice.hidden = notice.dataset.assumedOrigin === location.origin;
 }
@@ -49,17 +50,21 @@ document.addEventListener("click", (event) => {
   if (event.target.closest("[data-print]")) print();
   if (event.target.closest("[data-select-page]")) selectPage(true);
   if (event.target.closest("[data-select-none]")) selectNone();
-  if (event.target.closest("[data-sort]")) sortByClicks(document.querySelector(".tags tbody"));
 });
 
 // The clicks of a period are loaded one row at a time, so only the browser can sort them.
-function sortByClicks(body) {
+function sortTags() {
+  const body = document.querySelector("[data-sorted] tbody");
+  if (!body || body.querySelector("td > span")) return; // wait for the last row
   const count = (row) => row.querySelector("data")?.value ?? -1;
+  const focused = document.activeElement;
   body.append(...[...body.rows].sort((a, b) => count(b) - count(a)));
+  focused.focus({ preventScroll: true });
 }
 
 document.addEventListener("htmx:afterRequest", ({ target, detail }) => {
   if (target.matches(".tags td") && !detail.successful) target.textContent = "–";
+  sortTags();
 });
 
 function setAndFireInput(field, state) {
@@ -163,7 +168,7 @@ document.addEventListener("htmx:configRequest", ({ detail }) => {
 
 // ---- unsaved input
 
-// The form for a link contains each saved value in a hidden field, see link_form.py. The form for a new link has none.
+// A hidden field contains the saved or initial value of each field, unless that value is empty. See link_form.py.
 const savedField = (field) => field.form.elements[`shown_${field.name}`];
 const textOf = (field) => (field.type === "checkbox" && !field.checked ? "" : field.value);
 
@@ -436,8 +441,15 @@ function goToLink(step) {
   const links = [...document.querySelectorAll(".links li")];
   const position = links.indexOf(document.activeElement.closest(".links li"));
   const next = links[position < 0 ? 0 : position + step];
-  next?.querySelector(".name > a, input")?.focus();
+  (next?.querySelector(".name > a") ?? next?.querySelector("input"))?.focus(); // a deleted link has no page
   return Boolean(next);
+}
+
+// After a click on the box of a link, the box has the focus.
+function openLink() {
+  const link = document.querySelector(".links input:focus ~ .name > a:first-child");
+  link?.click();
+  return Boolean(link);
 }
 
 function openShortcuts() {
@@ -470,7 +482,7 @@ document.addEventListener("keydown", (event) => {
     // The URL field has the focus when the list appears. While it is empty, / and ? are shortcuts: no URL begins with them.
     if (!event.target.matches(".shorten #url:placeholder-shown") || !"/?".includes(event.key)) return;
   }
-  const actions = { "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1) };
+  const actions = { "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1), Enter: openLink };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
   if (!isDone) return;
   event.preventDefault(); // do not type the key into the field that now has the focus
@@ -537,7 +549,7 @@ if (knownZone() !== zoneOfPage) location.reload();
 
 // The page "Live"
 document.addEventListener("htmx:beforeRequest", (event) => {
-  if (event.target.id === "live" && !isUpdating()) event.preventDefault();
+  if (event.target.id === "live" && (!isUpdating() || event.target.querySelector("a:focus-visible, a:active"))) event.preventDefault();
 });
 document.addEventListener("htmx:afterSwap", (event) => {
   if (event.target.id === "live") complain(""); // the service answers again
