@@ -126,7 +126,8 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
     catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch, estimate: float, rest: float, checked: int
 ) -> None:
     async def sample(_: object, conditions: FilterConditions) -> FilterSample:
-        parts = {text: [text[:3], text[-3:]] for texts in conditions.spellings.values() for text in texts}
+        spellings = [spelling for of_term in conditions.spellings.values() for spelling in of_term]
+        parts = {text: [text[:3], text[-3:]] for spelling in spellings for text in spelling}
         narrowed = replace(conditions, parts=parts)
         candidates = dict.fromkeys(conditions.terms, estimate)
         return FilterSample(narrowed, estimate, rest, candidates, [(later(time), True) for time in (13, 7.5, 1)])

@@ -44,7 +44,7 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
     page = await campaign.get("/ui/tags/spring%20sale?period=7d")
     assert "2 links" in text_of(page)
     assert figures(page) == {"Clicks by people": "21", "Previous period": "6", "By bots, not included": "0"}
-    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">([^<]*)</a></th><td>(\d+)', page.text)
+    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">([^<]*)</a><td>(\d+)', page.text)
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
     assert (today["Clicks by people"], today["Previous period"]) == ("3", "3")
@@ -235,7 +235,7 @@ async def test_among_many_links_a_link_enters_the_ranking_within_a_minute(
 ) -> None:
     async def most_clicked() -> tuple[str, str]:
         page = await campaign.get("/ui/clicks?period=today")
-        code, count = re.findall(r'href="/ui/links/(\w+)[^"]*">[^<]*</a></th><td>(\d+)', page.text)[0]
+        code, count = re.findall(r'href="/ui/links/(\w+)[^"]*">[^<]*</a><td>(\d+)', page.text)[0]
         return code, count
 
     await shorten(campaign, "https://example.com/", code="new")
@@ -451,7 +451,7 @@ async def test_a_breakdown_shows_the_share_of_each_value(
 
 
 async def test_the_order_of_the_tags_is_in_the_url(campaign: httpx.AsyncClient, tmp_path: Path, clock: Clock) -> None:
-    database = SqliteDatabase(tmp_path / "links.db")
+    database = SqliteDatabase(tmp_path / "links.db", is_shared=True)
     await LinkClicks(database).save([LinkStats("cat", 5, 0, 5, clock.at), LinkStats("dog", 1, 0, 1, clock.at)])
     await database.close()
     by_clicks = await campaign.get(follow(await campaign.get("/ui/tags"), "Sort this page by clicks"))

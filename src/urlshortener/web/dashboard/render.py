@@ -49,11 +49,11 @@ _TYPES = {
     "style.css": "text/css",
     "icon.svg": "image/svg+xml",
 }
-_OMITTED = {"script.js": rb"(?m)^ *// .*\n| // .*|^ +", "style.css": rb"(?m) ?/\*.*?\*/|^ +"}
+_OMITTED = {"script.js": rb"(?m)^ *// .*\n| // .*|^ +", "style.css": rb"/\*.*?\*/|(?<=[{};\n])\s+|;?\s+(?=})| (?={)"}
 
 
 def _read_static_file(name: str) -> bytes:
-    """Read a file without its comments and indentation, which would add to the size of a first visit."""
+    """Read a file without its comments and needless spaces, which would add to the size of a first visit."""
     content = resources.files(__package__).joinpath("static", name).read_bytes()
     return re.sub(_OMITTED[name], b"", content) if name in _OMITTED else content
 

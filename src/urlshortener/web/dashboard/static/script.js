@@ -398,7 +398,7 @@ document.addEventListener("submit", (event) => {
 // Show where the new link will lead. The service builds the same URL, see utm_parameters.py.
 function showTarget(form) {
   const output = form.querySelector("[data-target]");
-  const added = [...form.querySelectorAll(".campaign input")].filter((field) => field.value.trim());
+  const added = [...form.querySelectorAll("[name^=utm_]")].filter((field) => field.value.trim());
   const [, address, query, fragment] = form.elements.url.value.trim().match(/^([^?#]*)\??([^#]*)(.*)$/s);
   const kept = query.split("&").filter((part) => part && !added.some((field) => field.name === part.split("=")[0]));
   const parameters = added.map((field) => `${field.name}=${encodeURIComponent(field.value.trim())}`);
