@@ -332,6 +332,9 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
     with new_page(chromium, **LOOKS[look]) as page:
         rows = open_list(page, system, 2)
         rows.first.get_by_role("checkbox").check()
+        if "narrow" in look:
+            expect(page.get_by_role("button", name="Add tag")).to_be_hidden()
+            page.get_by_text("Actions", exact=True).click()
         page.get_by_text("QR codes and more").click()
         page.get_by_text("Measure a campaign").click()
         _check(page)

@@ -12,6 +12,7 @@ from urlshortener.principal import Role
 from urlshortener.web.translation import country_name
 
 _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8
+_CAMPAIGN_QUERY = re.compile("utm_[a-z]+=[^&#]+(?:&utm_[a-z]+=[^&#]+)*")
 _JAPANESE_PUNCTUATION = frozenset("・、。「」")
 _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
 
@@ -45,6 +46,15 @@ def value_name(dimension: str, value: str) -> str:
 def readable_url(url: str) -> str:
     """Decode the non-ASCII text in a URL. Characters that could disguise the address stay encoded."""
     return _ENCODED_CHARACTER.sub(_decode_character, url)
+
+
+def short_target(url: str) -> str:
+    """Return a target for a list. If its query has only UTM parameters, show their values without their names."""
+    address, _, query = url.removeprefix("https://").partition("?")
+    if _CAMPAIGN_QUERY.fullmatch(query):
+        values = (part.partition("=")[2].replace("%20", " ") for part in query.split("&"))
+        return readable_url(" · ".join((address, *values)))
+    return readable_url(url.removeprefix("https://"))
 
 
 def _decode_character(match: re.Match[str]) -> str:

@@ -27,7 +27,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
 from urlshortener.web.dashboard import HOME, IMPORT_RESULT, QR_CODES, TAGS
 from urlshortener.web.dashboard.clicks import calendar_periods
-from urlshortener.web.dashboard.labels import DIMENSION_NAMES, ROLE_NAMES, readable_url, value_name
+from urlshortener.web.dashboard.labels import DIMENSION_NAMES, ROLE_NAMES, readable_url, short_target, value_name
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
 _HEADERS = {
@@ -207,6 +207,7 @@ _TEMPLATES.globals |= {
     "count_links": count_links,
     "calendar_periods": calendar_periods,
     "readable_url": readable_url,
+    "short_target": short_target,
     "is_loopback": is_loopback,
     "max_group_links": MAX_LINKS,
     "max_ranked_links": MAX_RANKED_LINKS,
