@@ -16,7 +16,7 @@ from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import EXPORTED_COLUMNS, format_rows, link_cells, read_links
 
 URL = "https://example.com/"
-FORMULAS = ["=1+1", "+1", "-5 %", "@home", "a;=1+1;", 'a;"=1+1";', "=1;@a;-b", "a\r\n=1+1;b"]
+FORMULAS = ["=1+1", "+1", "-5 %", "@home", "a;=1+1;", 'a;"=1+1";', "=1;@a;-b", "a\r\n=1+1;b", "a;\t=1"]
 
 GERMAN_EXCEL = (
     "\ufeffurl;slug;title;tags;created\r\n"
@@ -238,4 +238,4 @@ def test_japanese_and_western_files_from_excel_are_told_apart(title: str, encodi
 def test_an_export_has_no_formulas_with_either_separator(text: str, separator: str) -> None:
     table = format_rows([["cat", escape_formula(text), "dog"]])
     cells = [cell for row in csv.reader(io.StringIO(table, newline=""), delimiter=separator) for cell in row]
-    assert [cell for cell in cells if cell.startswith(("=", "+", "-", "@"))] == []
+    assert [cell for cell in cells if cell.lstrip("\t").startswith(("=", "+", "-", "@"))] == []

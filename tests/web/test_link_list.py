@@ -235,7 +235,8 @@ def test_parameters_that_a_form_would_change_stay_in_the_url(query: str) -> None
         ("Spring  Sale, 2027", "", ("spring sale 2027",)),
         ("x" * 70, "", ("x" * 64,)),
         ("spring", "poster", ("poster", "spring")),
-        ("spring-sale", "Spring sale", ("spring sale",)),
+        ("spring sale", "Spring Sale", ("spring sale",)),
+        ("v11.0", "v1.10", ("v1.10", "v11.0")),
         (",", "", ()),
     ],
 )
@@ -256,6 +257,12 @@ async def test_the_campaign_is_added_as_a_tag(
         ("black po", ["cat"]),
         ("告知\u3000福袋", ["dog"]),
         ('"friday black"', ["dog"]),
+        ("“friday black”", ["dog"]),
+        ("„black friday“ print", ["cat"]),
+        ('福袋 "friday black"', ["dog"]),
+        ('"friday black" print', []),
+        ('"friday black', ["dog", "cat"]),  # while the user is still typing
+        ("“po”", ["cat"]),
         ("black giraffe", []),
         ("black a b c d e f i k l", []),  # too many words to search for each
     ],
@@ -282,3 +289,18 @@ async def test_the_list_says_if_only_bots_have_followed_a_link(
     assert "only bots" not in text_of(await browser.get("/ui"))
     await stats.record([access_event("cat", 0, clock.at, user_agent="curl/8.0")])
     assert "Total clicks 0 only bots" in text_of(await browser.get("/ui"))
+
+
+@pytest.mark.parametrize(
+    ("query", "shown"),
+    [
+        ("?utm_source=poster&utm_campaign=spring%20sale", " · poster · spring sale"),
+        ("?id=7&utm_source=poster", "?id=7&utm_source=poster"),
+        ("?utm_source=%E2%80%AEa", " · %E2%80%AEa"),  # this character would reverse the text
+    ],
+)
+async def test_the_list_shows_a_campaign_without_the_names_of_its_parameters(
+    browser: httpx.AsyncClient, query: str, shown: str
+) -> None:
+    await shorten(browser, f"https://example.com/sale{query}")
+    assert f"example.com/sale{shown} Total clicks" in text_of(await browser.get("/ui"))

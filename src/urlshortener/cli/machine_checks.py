@@ -42,7 +42,7 @@ def _check_folder(folder: Path, min_free_bytes: int) -> Finding:
         advice = Message(
             "Free some space, or enlarge the disk. When it is full, links cannot be created, and clicks are lost."
         )
-        return error(subject, Message("only %(free)s are free", free=format_size(free)), advice)
+        return error(subject, Message("only %(free)s free", free=format_size(free)), advice)
     return ok(subject, Message("writable, %(free)s free", free=format_size(free)))
 
 

@@ -1,5 +1,6 @@
 """Selects and sorts links for lists."""
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -9,7 +10,8 @@ from urlshortener.links.link import Link
 
 MIN_SEARCH_LENGTH = 3  # shorter texts cannot use the search index
 MAX_SCANNED_LINKS = 5_000  # a shorter text is searched for in this many of the newest links
-MAX_WORDS = 8  # a longer text is searched for as a whole
+MAX_WORDS = 8  # a text with more words is searched for as a whole
+_PHRASE = re.compile(r'(?<!\S)["“„]([^"“”„]+)["“”]')  # phones type typographic quotation marks
 STATES = ACTIVE, SCHEDULED, EXPIRED, DISABLED = "active", "scheduled", "expired", "disabled"
 DELETED = "deleted"  # only in lists: deleted links can be restored, but not changed
 SORTS = CREATED, CHANGED, CLICKS, LAST_CLICK = "created", "changed", "clicks", "last_click"
@@ -65,9 +67,14 @@ def normalise_search(text: str) -> str:
 
 
 def search_words(text: str) -> tuple[str, ...]:
-    """Split a search text into its distinct words, the longest first. A text with too many words is not split."""
-    words = dict.fromkeys(filter(None, (word.strip(",") for word in text.split())))
-    return tuple(sorted(words, key=len, reverse=True)) if 0 < len(words) <= MAX_WORDS else (text,)
+    """Split a search text into its distinct words, the longest first. A text with too many words is not split.
+
+    A phrase in quotation marks counts as one word.
+    """
+    unquoted = normalise_search(_PHRASE.sub(" ", text)).split()
+    found = [*map(normalise_search, _PHRASE.findall(text)), *(word.strip(",") for word in unquoted)]
+    words = sorted(dict.fromkeys(filter(None, found)), key=len, reverse=True)
+    return tuple(words) if 0 < len(words) <= MAX_WORDS else (normalise_search(text),)
 
 
 @dataclass(frozen=True, slots=True)

@@ -386,7 +386,7 @@ class LinkService:
 
     def _check_filter(self, principal: Principal, selection: LinkFilter) -> LinkFilter:
         """Return the filter as it is applied to stored links. It selects only links in the principal's space."""
-        text = normalise_search(selection.text)
+        text = selection.text if selection.by_words else normalise_search(selection.text)
         if text and len(dataclasses.replace(selection, text=text).required_texts[0]) < MIN_SEARCH_LENGTH:
             raise InvalidParameter(Message("q must have at least %(min)s characters.", min=MIN_SEARCH_LENGTH), "q")
         if "\0" in text:

@@ -34,7 +34,7 @@ Term = Literal["text", "tag", "domain"]
 """A field of a filter whose index does not return links in the order of a list."""
 
 Spelling = tuple[str, ...]
-"""Texts that are all in a link with a term. There are several if a text is searched for by words."""
+"""Substrings that a matching link must all contain: one for each word that is looked up."""
 
 IS_NOT_DELETED = links.c.deleted_at.is_(None)
 IS_RESTORABLE = and_(links.c.deleted_at.is_not(None), links.c.target != PURGED_TARGET)

@@ -7,8 +7,8 @@ _ESCAPED_FORMULA = re.compile(r"'+[=+\-@\t\r]")
 
 # In many countries, Excel splits rows at semicolons. It then ignores the quotation marks around a cell, so a semicolon
 # or a line break in its text begins another cell.
-_INNER_FORMULA = re.compile(r"""(?<=[;\r\n])(?=['"]*[=+\-@])""")
-_ESCAPED_INNER_FORMULA = re.compile(r"""(?<=[;\r\n])'(?=['"]*[=+\-@])""")
+_INNER_FORMULA = re.compile(r"""(?<=[;\r\n])(?=['"\t]*[=+\-@])""")
+_ESCAPED_INNER_FORMULA = re.compile(r"""(?<=[;\r\n])'(?=['"\t]*[=+\-@])""")
 
 
 def escape_formula(text: str) -> str:

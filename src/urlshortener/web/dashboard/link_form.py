@@ -51,12 +51,7 @@ def read_new_link(form: Mapping[str, str]) -> NewLink:
 def _tags_of(form: Mapping[str, str]) -> list[str]:
     """Return the tags in the form, and the campaign if it is to become a tag."""
     tags, campaign = split_tags(form.get("tags", "")), _campaign_as_tag(form)
-    is_new = _letters_of(campaign) not in map(_letters_of, tags)  # `spring sale` already stands for `spring-sale`
-    return [*tags, campaign] if campaign and is_new and form.get("campaign_tag") else tags
-
-
-def _letters_of(tag: str) -> str:
-    return "".join(filter(str.isalnum, tag.lower()))
+    return [*tags, campaign] if campaign and form.get("campaign_tag") else tags
 
 
 def _campaign_as_tag(fields: Mapping[str, str]) -> str:

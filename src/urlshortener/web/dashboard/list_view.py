@@ -96,14 +96,14 @@ class ListView:
     @property
     def short_text(self) -> str:
         """The search text if its words are too short for the search index, or else an empty string."""
-        text = normalise_search(self.q)
-        longest = search_words(text)[0] if self._is_by_words else text
-        return text if len(longest) < MIN_SEARCH_LENGTH else ""
+        if len(search_words(self.q)[0]) >= MIN_SEARCH_LENGTH:
+            return ""
+        return self.q if self._is_by_words else normalise_search(self.q)
 
     @property
     def _is_by_words(self) -> bool:
-        """Whether the search has several words. In quotation marks, they must follow each other."""
-        return len(normalise_search(self.q).split()) > 1 and not self.q.startswith('"')
+        """Whether searching for the words differs from searching for the whole text."""
+        return search_words(self.q) != (normalise_search(self.q),)
 
     @property
     def searched_domain(self) -> str:

@@ -445,7 +445,7 @@ function goToLink(step) {
   return Boolean(next);
 }
 
-// After a click on the box of a link, the box has the focus.
+// After a click on a link's checkbox, the checkbox has the focus.
 function openLink() {
   const link = document.querySelector(".links input:focus ~ .name > a:first-child");
   link?.click();
