@@ -29,7 +29,8 @@ async def test_a_folder_with_data_must_be_writable_and_have_free_space(
     settings = Settings.read({"DATA_DIR": str(tmp_path)})
     assert _has(await machine_checks.check_disk(settings), Level.OK, "writable")
     monkeypatch.setattr(machine_checks, "_MIN_FREE_BYTES", 1 << 60)
-    assert _has(await machine_checks.check_disk(settings), Level.ERROR, "only ")
+    findings = await machine_checks.check_disk(settings)
+    assert _has(findings, Level.ERROR, "only ") and _has(findings, Level.ERROR, "iB free")
 
     full = Settings.read({"DATA_DIR": "/proc/self"})  # where nobody can create files
     assert _has(await machine_checks.check_disk(full), Level.ERROR, "/proc/self")

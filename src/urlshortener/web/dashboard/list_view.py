@@ -102,7 +102,7 @@ class ListView:
 
     @property
     def _is_by_words(self) -> bool:
-        """Whether searching for the words differs from searching for the whole text."""
+        """Whether the search text has several words, or a phrase in typographic quotation marks."""
         return search_words(self.q) != (normalise_search(self.q),)
 
     @property

@@ -49,7 +49,10 @@ _TYPES = {
     "style.css": "text/css",
     "icon.svg": "image/svg+xml",
 }
-_OMITTED = {"script.js": rb"(?m)^ *// .*\n| // .*|^ +", "style.css": rb"/\*.*?\*/|(?<=[{};\n])\s+|;?\s+(?=})| (?={)"}
+_OMITTED = {
+    "script.js": rb"(?m)^ *// .*\n| // .*|^ +",  # comments and indentation
+    "style.css": rb"/\*.*?\*/|(?<=[{};\n])\s+|;?\s+(?=})| (?={)",  # also spaces around braces and after semicolons
+}
 
 
 def _read_static_file(name: str) -> bytes:
