@@ -61,7 +61,7 @@ def test_unsaved_settings_are_kept_when_the_period_changes(chromium: Browser, sy
         for name in ("7 days", "30 days"):
             page.get_by_role("link", name=name).click()
             expect(page.get_by_role("link", name=name)).to_have_attribute("aria-current", "true")
-        page.get_by_text("Last week and more").click()
+        page.get_by_text("Other periods").click()
         for field in page.locator(".dates input").all():
             field.fill(field.get_attribute("max") or "")
         page.get_by_role("button", name="Show", exact=True).click()
@@ -192,7 +192,7 @@ def test_the_links_of_a_campaign_are_created_and_found_on_a_phone(chromium: Brow
         page.get_by_role("button", name="Create the link").click()
         expect(page.get_by_label("New link")).to_contain_text("/sale?utm_source=poster&utm_campaign=Best%20seller")
         page.get_by_role("link", name="Tags", exact=True).click()
-        page.get_by_role("row", name="best seller 2 0").get_by_role("link").click()
+        page.get_by_role("row", name="best seller 2 0").get_by_role("link", name="best seller").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Clicks on links with the tag “best seller”")
         page.get_by_text("Rename or delete this tag").click()
         page.get_by_label("Name of the tag").fill("bargain")
@@ -210,11 +210,11 @@ def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> No
         page.get_by_role("link", name="Choose another tag").click()
         rows = page.get_by_role("row").filter(has_text="advert")
         expect(rows.locator("data")).to_have_text(["1", "0", "1"])
-        page.get_by_role("link", name="Sort this page by clicks").click()
+        page.get_by_role("table").get_by_role("link", name="Clicks").click()
         expect(rows.locator("th")).to_have_text(["advert a", "advert c", "advert b"])
         page.reload()  # the order is in the URL
         expect(rows.locator("th")).to_have_text(["advert a", "advert c", "advert b"])
-        page.get_by_text("Last week and more").click()
+        page.get_by_text("Other periods").click()
         page.get_by_role("link", name="Last month").click()
         expect(rows.locator("td:nth-child(3)")).to_have_text(["0", "0", "0"])
 

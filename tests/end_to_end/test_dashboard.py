@@ -241,7 +241,7 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
             shorten(page)
             page.goto(f"{pages_of(system)}/ui")
         for number in range(2):
-            page.get_by_label("Links", exact=True).get_by_role("checkbox").nth(number).check()
+            page.get_by_role("listitem").get_by_role("checkbox").nth(number).check()
         page.get_by_role("form", name="Change the selected links").get_by_label("Tag").fill("many changes")
         page.get_by_role("button", name="Add tag").click()
         expect(page.get_by_text("Added the tag to 2 links.")).to_be_visible()
@@ -249,7 +249,7 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
         listed = page.get_by_label("Links", exact=True).get_by_role("listitem")
         expect(listed).to_have_count(2)
         listed.first.get_by_role("checkbox").check()
-        page.get_by_label("All on this page").check()
+        page.get_by_label("Select all links on this page").check()
         page.get_by_role("button", name="Delete", exact=True).click()
         page.get_by_role("button", name="Undo").click()
         expect(page.get_by_text("Restored 2 links.")).to_be_visible()

@@ -1,6 +1,7 @@
 """The list of links in a real browser (Chromium): keyboard, selection, campaigns and accessibility."""
 
 import csv
+import re
 from typing import Any
 
 import pytest
@@ -191,7 +192,7 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         all_matching.check()
         boxes.last.uncheck()
         expect(all_matching).not_to_be_checked()
-        expect(page.get_by_label("All on this page")).not_to_be_checked()
+        expect(page.get_by_label("Select all links on this page")).not_to_be_checked()
         page.get_by_label("Shorten a link").fill(TARGET)
         page.get_by_label("Tag", exact=True).fill("most")
         page.keyboard.press("Enter")
@@ -201,7 +202,7 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         page.get_by_role("button", name="Delete", exact=True).click()
         page.get_by_role("button", name="Delete 30 links").click()
         page.get_by_role("link", name="Show deleted links").click()
-        page.get_by_role("button", name="Select this page").click()
+        page.get_by_label("Select all links on this page").check()
         all_matching.check()
         _check(page)
         page.get_by_role("button", name="Restore the selected links").click()
@@ -212,7 +213,7 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
 def test_the_selection_can_be_cleared(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 2)
-        page.get_by_role("button", name="Select this page").click()
+        page.get_by_label("Select all links on this page").check()
         page.get_by_role("button", name="Select none").click()
         expect(page.locator("#links :checked")).to_have_count(0)
         expect(rows.first.get_by_role("checkbox")).to_be_focused()
@@ -289,10 +290,28 @@ def test_selected_links_are_downloaded(chromium: Browser, system: System) -> Non
         expect(rows.first.get_by_role("checkbox")).to_be_checked()
 
 
+def test_the_list_is_filtered_by_a_typed_tag(chromium: Browser, system: System) -> None:
+    create_link(system, tags=["typed tag"])
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 1)
+        page.get_by_label("Filter by tag").fill("Typed Tag")
+        page.keyboard.press("Enter")
+        expect(rows).to_contain_text(["typed tag"])
+        expect(rows).to_have_count(1)
+        expect(page).to_have_url(re.compile(r"tag=Typed\+Tag"))
+
+
+def test_a_shortcut_unfolds_its_field_in_a_narrow_window(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        open_list(page, system, 1).first.get_by_role("checkbox").check()
+        page.keyboard.press("t")
+        expect(page.get_by_label("Tag", exact=True)).to_be_focused()
+
+
 def test_the_list_is_filtered_when_a_date_is_chosen(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 1)
-        page.get_by_text("Creation date").click()
+        page.get_by_text("Dates", exact=True).click()
         _check(page)
         page.get_by_label("Created on or before").fill("2020-01-01")
         expect(rows).to_have_count(0)

@@ -44,7 +44,7 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
     page = await campaign.get("/ui/tags/spring%20sale?period=7d")
     assert "2 links" in text_of(page)
     assert figures(page) == {"Clicks by people": "21", "Previous period": "6", "By bots, not included": "0"}
-    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">([^<]*)</a><td>(\d+)', page.text)
+    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">([^<]*)</a>.*?<td>(\d+)', page.text)
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
     assert (today["Clicks by people"], today["Previous period"]) == ("3", "3")
@@ -174,6 +174,15 @@ async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.As
     )
 
 
+async def test_the_line_of_the_previous_period_leaves_out_an_incomplete_day(campaign: httpx.AsyncClient) -> None:
+    async def points(query: str) -> int:
+        [line] = re.findall('class="previous" d="([^"]+)"', (await campaign.get(f"/ui/clicks?{query}")).text)
+        return len(line.split("L"))
+
+    assert await points("from=2026-11-20&to=2026-11-22") == 3
+    assert await points("from=2026-11-21&to=2026-11-23") == 2
+
+
 async def test_the_name_of_a_filtered_download_contains_the_filter(campaign: httpx.AsyncClient) -> None:
     for content, name in {"clicks": "all_source_direct_clicks_", "country": "all_country_"}.items():
         response = await campaign.get(f"/ui/clicks?source=direct&csv={content}")
@@ -235,7 +244,7 @@ async def test_among_many_links_a_link_enters_the_ranking_within_a_minute(
 ) -> None:
     async def most_clicked() -> tuple[str, str]:
         page = await campaign.get("/ui/clicks?period=today")
-        code, count = re.findall(r'href="/ui/links/(\w+)[^"]*">[^<]*</a><td>(\d+)', page.text)[0]
+        code, count = re.findall(r'href="/ui/links/(\w+)[^"]*">[^<]*</a>.*?<td>(\d+)', page.text)[0]
         return code, count
 
     await shorten(campaign, "https://example.com/", code="new")
@@ -454,8 +463,8 @@ async def test_the_order_of_the_tags_is_in_the_url(campaign: httpx.AsyncClient, 
     database = SqliteDatabase(tmp_path / "links.db", is_shared=True)
     await LinkClicks(database).save([LinkStats("cat", 5, 0, 5, clock.at), LinkStats("dog", 1, 0, 1, clock.at)])
     await database.close()
-    by_clicks = await campaign.get(follow(await campaign.get("/ui/tags"), "Sort this page by clicks"))
+    by_clicks = await campaign.get(follow(await campaign.get("/ui/tags"), "Clicks in total"))
     assert re.findall('class="tag"[^>]*>([^<]+)', by_clicks.text) == ["spring sale", "pets"]
     assert "sort=clicks" in follow(by_clicks, "7 days")
-    by_name = await campaign.get(follow(by_clicks, "Sort by name"))
+    by_name = await campaign.get(follow(by_clicks, "Tag"))
     assert re.findall('class="tag"[^>]*>([^<]+)', by_name.text) == ["pets", "spring sale"]

@@ -4,7 +4,8 @@ import asyncio
 import csv
 import html
 import re
-from datetime import timedelta
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
 
 import httpx
 import pytest
@@ -22,6 +23,7 @@ from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard import link_counts
 from urlshortener.web.dashboard.link_counts import sparkline
 from urlshortener.web.dashboard.utm_parameters import add_parameters, split_parameters
+from urlshortener.web.translation import recent_date
 
 SALE = {"utm_source": "newsletter", "utm_medium": "e mail", "utm_campaign": "spring"}
 SALE_QUERY = "utm_source=newsletter&utm_medium=e%20mail&utm_campaign=spring"
@@ -36,11 +38,24 @@ async def test_the_list_shows_the_clicks_of_each_link(
     await stats.record([*events, access_event("cat", 3, clock.at, user_agent="curl/8.0")])
     await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 5, "8b": 1}})
     page = text_of(await browser.get("/ui"))
-    assert "Last 30 days 7 Total clicks 3 Last click Nov 23, 2026" in page
+    assert "Last 30 days 7 Total clicks 3 Last click today, 10:00" in page
     assert "Last 7 days 3" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
     assert 'href="/ui/links/cat?why=1#why"' in (await browser.get("/ui")).text
-    assert "dog created Nov 23, 2026 example.com/ Total clicks 0" in page
+    assert "dog created today, 10:00 example.com/ Total clicks 0" in page
+
+
+@pytest.mark.parametrize(
+    ("created_at", "zone", "shown"),
+    [
+        ("2026-11-22T20:00Z", "UTC", "Nov 22"),
+        ("2026-11-22T20:00Z", "Asia/Tokyo", "today, 05:00"),
+        ("2025-12-31T20:00Z", "UTC", "Dec 31, 2025"),
+        ("2025-12-31T20:00Z", "Asia/Tokyo", "Jan 1"),
+    ],
+)
+def test_recent_dates_are_shortened_in_the_zone_of_the_reader(created_at: str, zone: str, shown: str) -> None:
+    assert recent_date(datetime.fromisoformat(created_at), ZoneInfo(zone), Clock().at) == shown
 
 
 @pytest.mark.parametrize("is_slow", [True, False])

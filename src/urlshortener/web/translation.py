@@ -40,6 +40,8 @@ COOKIE = "language"
 _DATE = Message("MMM d, y")
 # Translators: a date pattern
 _DATE_AND_TIME = Message("MMM d, y, HH:mm")
+# Translators: a date pattern
+DAY_AND_MONTH = Message("MMM d")
 
 _LANGUAGE = ContextVar("language", default=ENGLISH)
 
@@ -111,13 +113,21 @@ def local_end(at: datetime, zone: tzinfo) -> str:
 
 def local_date(at: datetime, zone: tzinfo) -> str:
     """Format the day of a time in this time zone."""
-    return _format_day(at.astimezone(zone).date(), _LANGUAGE.get())
+    return _format_day(at.astimezone(zone).date(), _DATE, _LANGUAGE.get())
+
+
+def recent_date(at: datetime, zone: tzinfo, now: datetime) -> str:
+    """Like `local_date`, but show only the time if it is today, and leave out the current year."""
+    local, today = at.astimezone(zone), now.astimezone(zone).date()
+    if local.date() == today:
+        return translate(Message("today, %(time)s", time=format(local, "%H:%M")))
+    return _format_day(local.date(), DAY_AND_MONTH if local.year == today.year else _DATE, _LANGUAGE.get())
 
 
 @lru_cache(256)
-def _format_day(day: date, language: str) -> str:
+def _format_day(day: date, pattern: str, language: str) -> str:
     with use_language(language):
-        return format_date(day)
+        return format_date(day, pattern)
 
 
 def country_name(code: str) -> str:
@@ -163,6 +173,7 @@ def load_templates(package: str) -> Environment:
         "local_date": local_date,
         "local_end": local_end,
         "local_time": local_time,
+        "recent_date": recent_date,
     }
     return templates
 

@@ -26,7 +26,7 @@ from urlshortener.errors import InvalidParameter, NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import chart
-from urlshortener.web.translation import format_date, local_time
+from urlshortener.web.translation import DAY_AND_MONTH, format_date, local_time
 
 _DAY = timedelta(days=1)
 _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
@@ -37,8 +37,6 @@ _MAX_SECONDS = 3.0  # after this time, the page is shown without numbers, and lo
 _TOO_OLD = Message("Clicks from this period can no longer be filtered. Choose later dates.")
 TOP_LINKS = 10
 
-# Translators: a date pattern
-_DAY_PATTERN = Message("MMM d")
 # Translators: a date pattern
 _DAY_AND_YEAR_PATTERN = Message("MMM d, yyyy")
 # Translators: a date pattern
@@ -192,12 +190,14 @@ class Clicks:
 
     @property
     def previous_line(self) -> str:
-        return chart.line((self.graph.previous or [])[: len(self.graph.buckets)], self.scale)
+        """The line for the previous period. It ends before an incomplete bar, which would look like a drop."""
+        counts = (self.graph.previous or [])[: len(self.graph.buckets)]
+        return chart.line(counts if self.has_ended else counts[:-1], self.scale)
 
     @property
     def _time_format(self) -> str:
         if self.bar_length == "day":
-            return _DAY_PATTERN if self.period.start.year == self.last_day.year else _DAY_AND_YEAR_PATTERN
+            return DAY_AND_MONTH if self.period.start.year == self.last_day.year else _DAY_AND_YEAR_PATTERN
         return "HH:mm" if self.bar_length == "hour" else _MONTH_PATTERN
 
     def label(self, at: datetime, reader_zone: tzinfo) -> str:

@@ -48,7 +48,6 @@ document.addEventListener("click", (event) => {
   const button = event.target.closest("[data-copy]");
   if (button) copyFrom(button);
   if (event.target.closest("[data-print]")) print();
-  if (event.target.closest("[data-select-page]")) selectPage(true);
   if (event.target.closest("[data-select-none]")) selectNone();
 });
 
@@ -81,12 +80,12 @@ function selectNone() {
   for (const box of document.querySelectorAll("#links :checked")) setAndFireInput(box, { checked: false });
 }
 
-// "All on this page" and "All links that match" check every link on the page. Unchecking a link unchecks both.
+// The box above the list and "All links that match" check every link on the page. Unchecking a link unchecks both.
 document.addEventListener("change", ({ target }) => {
   if (!target.matches("#links [type=checkbox]")) return;
   if ("selectAll" in target.dataset || target.name === "all" && target.checked) selectPage(target.checked);
   if (target.checked || target.name === "all") return;
-  for (const box of document.querySelectorAll("#selected [type=checkbox]")) box.checked = false;
+  for (const box of document.querySelectorAll("[data-select-all], [name=all][type=checkbox]")) box.checked = false;
 });
 
 // In the form for the selected links, Enter presses a hidden button. Press the button after the field instead.
@@ -423,8 +422,8 @@ function showShortcuts() {
   for (const box of document.querySelectorAll("[data-use-shortcuts]")) box.checked = usesShortcuts();
 }
 
-// The box that selects all links is hidden until a link is selected. Some buttons for the selected links are folded.
-const isUsable = (control) => (control.closest("#selected") ?? control).checkVisibility() || "selectAll" in control.dataset;
+// Some controls for the selected links are folded.
+const isUsable = (control) => (control.closest("#selected") ?? control).checkVisibility();
 
 function press(key) {
   const selector = `[aria-keyshortcuts="${CSS.escape(key)}"]`;
@@ -432,8 +431,10 @@ function press(key) {
   const control = link?.querySelector(selector)
     ?? [...document.querySelectorAll(selector)].find((each) => !each.closest(".links") && isUsable(each));
   if (!control) return false;
-  if (control.matches("input:not([type=checkbox])")) control.select();
-  else control.click();
+  if (control.matches("input:not([type=checkbox])")) {
+    control.closest("details")?.setAttribute("open", "");
+    control.select();
+  } else control.click();
   return true;
 }
 
