@@ -210,6 +210,21 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         expect(page.get_by_text("Restored 30 links.")).to_be_visible()
 
 
+def test_the_box_above_the_list_shows_whether_all_links_are_selected(chromium: Browser, system: System) -> None:
+    for _ in range(2):
+        create_link(system, tags=["pair"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?tag=pair")
+        boxes, all_links = page.locator(".links [type=checkbox]"), page.get_by_label("Select all links on this page")
+        boxes.first.check()
+        expect(all_links).to_have_js_property("indeterminate", True)
+        boxes.last.check()
+        expect(all_links).to_be_checked()
+        all_links.uncheck()
+        expect(page.locator("#links :checked")).to_have_count(0)
+
+
 def test_the_selection_can_be_cleared(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 2)
@@ -294,8 +309,10 @@ def test_the_list_is_filtered_by_a_typed_tag(chromium: Browser, system: System) 
     create_link(system, tags=["typed tag"])
     with new_page(chromium) as page:
         rows = open_list(page, system, 1)
+        page.get_by_label("Filter by tag").fill("Typed")
+        expect(rows).to_have_count(0)
+        expect(page.locator("#listed-tags option", has_text="typed tag")).to_have_count(1)
         page.get_by_label("Filter by tag").fill("Typed Tag")
-        page.keyboard.press("Enter")
         expect(rows).to_contain_text(["typed tag"])
         expect(rows).to_have_count(1)
         expect(page).to_have_url(re.compile(r"tag=Typed\+Tag"))

@@ -174,13 +174,14 @@ async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.As
     )
 
 
-async def test_the_line_of_the_previous_period_leaves_out_an_incomplete_day(campaign: httpx.AsyncClient) -> None:
+async def test_the_line_of_the_previous_period_ends_at_the_last_complete_bar(campaign: httpx.AsyncClient) -> None:
     async def points(query: str) -> int:
         [line] = re.findall('class="previous" d="([^"]+)"', (await campaign.get(f"/ui/clicks?{query}")).text)
         return len(line.split("L"))
 
     assert await points("from=2026-11-20&to=2026-11-22") == 3
     assert await points("from=2026-11-21&to=2026-11-23") == 2
+    assert await points("period=today") == 10  # it is 10:00
 
 
 async def test_the_name_of_a_filtered_download_contains_the_filter(campaign: httpx.AsyncClient) -> None:

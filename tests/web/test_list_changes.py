@@ -65,7 +65,7 @@ async def test_links_end_after_the_chosen_day(browser: httpx.AsyncClient) -> Non
     await change(browser, action="set_end", end="2026-12-24", zone="Asia/Tokyo", code="dog")
     assert "until Dec 24, 2026, 15:00" in text_of(await browser.get("/ui"))
     browser.cookies["timezone"] = "Asia/Tokyo"
-    assert "dog until Dec 24, 2026 created today, 10:00" in text_of(await browser.get("/ui"))
+    assert "dog until Dec 24, 2026 created today, 19:00" in text_of(await browser.get("/ui"))
     await change(browser, action="remove_end", code="dog")
     assert "until" not in text_of(await browser.get("/ui"))
 

@@ -117,7 +117,7 @@ def local_date(at: datetime, zone: tzinfo) -> str:
 
 
 def recent_date(at: datetime, zone: tzinfo, now: datetime) -> str:
-    """Like `local_date`, but show only the time if it is today, and leave out the current year."""
+    """Format a time as `today, 14:05`, or else as a date. The current year is left out."""
     local, today = at.astimezone(zone), now.astimezone(zone).date()
     if local.date() == today:
         return translate(Message("today, %(time)s", time=format(local, "%H:%M")))

@@ -63,11 +63,14 @@ def _days_of(name: str, today: date) -> tuple[date, int]:
 
 
 def calendar_periods(oldest: date, today: date) -> Mapping[str, tuple[date, date]]:
-    """Return the first and the last day of common reporting periods, by label. None of them begins before `oldest`."""
+    """Return the first and the last day of common reporting periods, by label, the most common first.
+
+    None of them begins before `oldest`.
+    """
     monday, first_of_month = today - today.weekday() * _DAY, today.replace(day=1)
     periods = {
-        Message("Yesterday"): (today - _DAY, today - _DAY),
         Message("Last week"): (monday - 7 * _DAY, monday - _DAY),
+        Message("Yesterday"): (today - _DAY, today - _DAY),
         Message("This month"): (first_of_month, today),
         Message("Last month"): ((first_of_month - _DAY).replace(day=1), first_of_month - _DAY),
     }
@@ -148,6 +151,7 @@ class Clicks:
     attribution: Attribution | None
     total: int  # the clicks in the series, and those that are too old for it
     has_ended: bool  # whether the period is over
+    read_at: datetime
     series_start: date | None  # set if the first days of the period are too old for the series
 
     @property
@@ -182,7 +186,19 @@ class Clicks:
 
     @property
     def bars(self) -> str:
-        return chart.bars([count for _, count in self.graph.buckets], self.scale)
+        return chart.bars([count for _, count in self.graph.buckets[: self._complete_bars]], self.scale)
+
+    @property
+    def current_bar(self) -> str:
+        """The bar of the hour, day or month that has not ended yet."""
+        counts = [count for _, count in self.graph.buckets[self._complete_bars :]]
+        return chart.bars([0] * self._complete_bars + counts, self.scale)
+
+    @property
+    def _complete_bars(self) -> int:
+        if self.has_ended:
+            return len(self.graph.buckets)
+        return sum(start <= self.read_at for start, _ in self.graph.buckets[1:])
 
     @property
     def axis(self) -> Mapping[int, float]:
@@ -190,9 +206,8 @@ class Clicks:
 
     @property
     def previous_line(self) -> str:
-        """The line for the previous period. It ends before an incomplete bar, which would look like a drop."""
-        counts = (self.graph.previous or [])[: len(self.graph.buckets)]
-        return chart.line(counts if self.has_ended else counts[:-1], self.scale)
+        """The line for the previous period. It ends at the last complete bar, because it would drop after that."""
+        return chart.line((self.graph.previous or [])[: self._complete_bars], self.scale)
 
     @property
     def _time_format(self) -> str:
@@ -295,6 +310,7 @@ class ClicksReader:
             self._locations.attribution,
             _total_of(breakdown, view.value) if is_shortened else sum(count for _, count in series.buckets),
             self._has_ended(period),
+            self._analytics.now(),
             first_day if is_shortened else None,
         )
 

@@ -39,7 +39,7 @@ function prepare(root) {
     const isParent = location.pathname.startsWith(link.pathname === "/ui" ? "/ui/links/" : `${link.pathname}/`);
     link.ariaCurrent = link.pathname === location.pathname ? "page" : isParent ? "true" : null;
   }
-  for (const box of root.querySelectorAll("[data-select-all]")) box.checked = !root.querySelector(".links [type=checkbox]:not(:checked)");
+  showSelection();
   showShortcuts();
   for (const notice of root.querySelectorAll("[data-assumed-origin]")) notice.hidden = notice.dataset.assumedOrigin === location.origin;
 }
@@ -72,20 +72,29 @@ function setAndFireInput(field, state) {
 }
 
 function selectPage(isSelected) {
-  for (const box of document.querySelectorAll(".links [type=checkbox], [data-select-all]")) setAndFireInput(box, { checked: isSelected });
+  for (const box of document.querySelectorAll(".links [type=checkbox]")) setAndFireInput(box, { checked: isSelected });
+}
+
+// The box above the list shows whether all, some or none of its links are selected.
+function showSelection() {
+  const box = document.getElementById("select-all");
+  if (!box) return;
+  box.checked = !document.querySelector(".links [type=checkbox]:not(:checked)");
+  box.indeterminate = !box.checked && Boolean(document.querySelector(".links :checked"));
 }
 
 function selectNone() {
   document.querySelector(".links :checked")?.focus(); // the button is about to disappear
   for (const box of document.querySelectorAll("#links :checked")) setAndFireInput(box, { checked: false });
+  showSelection();
 }
 
-// The box above the list and "All links that match" check every link on the page. Unchecking a link unchecks both.
+// "All links that match" checks every link on the page, and is unchecked with any of them.
 document.addEventListener("change", ({ target }) => {
   if (!target.matches("#links [type=checkbox]")) return;
-  if ("selectAll" in target.dataset || target.name === "all" && target.checked) selectPage(target.checked);
-  if (target.checked || target.name === "all") return;
-  for (const box of document.querySelectorAll("[data-select-all], [name=all][type=checkbox]")) box.checked = false;
+  if (target.id === "select-all" || target.name === "all" && target.checked) selectPage(target.checked);
+  if (!target.checked) for (const box of document.querySelectorAll("#selected [type=checkbox]")) box.checked = false;
+  showSelection();
 });
 
 // In the form for the selected links, Enter presses a hidden button. Press the button after the field instead.
@@ -202,7 +211,7 @@ addEventListener("popstate", (event) => {
 // ---- keeping input when htmx replaces a page or the list
 
 const KEPT_FORM = ":is(.settings, .shorten)"; // all unsaved input is kept
-const KEPT_WHILE_WAITING = `:is(${KEPT_FORM}, .fields, #links) *, #search`; // input is kept if it came after the request
+const KEPT_WHILE_WAITING = `:is(${KEPT_FORM}, .fields, #links) *, #search, #tag-filter`; // input is kept if it came after the request
 const changedSinceRequest = new Set();
 let keptFields = [];
 let fieldInUse; // the kept field that has the focus
@@ -249,6 +258,7 @@ document.addEventListener("htmx:afterSettle", ({ detail }) => {
     field?.closest("details")?.setAttribute("open", "");
     if (field) setAndFireInput(field, { value: old.value, checked: old.checked });
   }
+  showSelection();
   // The form for the selected links is visible only now, after they have been checked.
   const field = fieldInUse && replacementOf(fieldInUse);
   field?.focus();
