@@ -89,7 +89,7 @@ function selectNone() {
   showSelection();
 }
 
-// "All links that match" checks every link on the page, and is unchecked with any of them.
+// "All links that match" checks every link on the page. Unchecking a link also unchecks this box.
 document.addEventListener("change", ({ target }) => {
   if (!target.matches("#links [type=checkbox]")) return;
   if (target.id === "select-all" || target.name === "all" && target.checked) selectPage(target.checked);
@@ -432,7 +432,7 @@ function showShortcuts() {
   for (const box of document.querySelectorAll("[data-use-shortcuts]")) box.checked = usesShortcuts();
 }
 
-// Some controls for the selected links are folded.
+// Shortcuts also reach controls in the collapsed parts of the form for the selected links.
 const isUsable = (control) => (control.closest("#selected") ?? control).checkVisibility();
 
 function press(key) {
