@@ -94,7 +94,7 @@ async def test_public_url_must_lead_to_the_service(running: System, data: Path, 
     async with _server(502) as proxy:
         assert _has(await _check(proxy, data), Level.ERROR, "the proxy does not reach the service")
     assert _has(await _check(other, data), Level.ERROR, "does not answer")
-    assert _has(await _check("https://s.invalid", data), Level.ERROR, "its host name has no address")
+    assert _has(await _check("https://s.invalid", data), Level.ERROR, "cannot resolve its host name")
 
 
 async def test_a_server_that_does_not_answer_is_reported_in_time(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -196,7 +196,7 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         page.get_by_label("Shorten a link").fill(TARGET)
         page.get_by_label("Tag", exact=True).fill("most")
         page.keyboard.press("Enter")
-        expect(page.get_by_text("Added the tag to 24 links.")).to_be_visible()
+        expect(page.get_by_text("Added the tag “most” to 24 links.")).to_be_visible()
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
         all_matching.check()
         page.get_by_role("button", name="Delete", exact=True).click()
@@ -379,3 +379,27 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
         for query in ("state=deleted", "state=scheduled", "state=deleted&q=nothing"):
             page.goto(f"{pages_of(system)}/ui?{query}")
             _check(page)
+
+
+def test_keys_select_the_focused_link_if_none_is_selected(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        box = open_list(page, system, 2).first.get_by_role("checkbox")
+        for key in ("/", "ArrowDown", "Delete"):
+            page.keyboard.press(key)
+        expect(box).to_be_checked()  # but the link is not deleted
+        page.keyboard.press("x")
+        expect(box).not_to_be_checked()
+        page.keyboard.type("tads")
+        expect(page.get_by_label("Tag", exact=True)).to_have_value("ads")
+        expect(page.locator(".links :checked")).to_have_count(1)
+
+
+def test_a_link_is_disabled_and_enabled_at_the_top_of_its_page(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link").first.click()
+        page.get_by_label("Note").fill("Not saved")
+        page.get_by_role("button", name="Disable").click()
+        expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
+        expect(page.get_by_label("Note")).to_have_value("Not saved")
+        page.get_by_role("button", name="Enable").click()
+        expect(page.get_by_label("Enabled: visitors are redirected")).to_be_checked()

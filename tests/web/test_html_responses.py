@@ -46,7 +46,7 @@ async def test_pages_use_no_scripts_and_no_external_resources(
     assert re.findall(r"<(script|link|img|iframe|object|embed|base|form)\b", html) == []
     assert re.findall(r"\b(?:src|srcset|style|on\w+)=", html) == []
     assert "@import" not in html and "url(" not in html
-    assert all(target.startswith(("#", "/")) for target in re.findall(r'href="([^"]*)"', html))
+    assert all(target.startswith(("#", "/", "./")) for target in re.findall(r'href="([^"]*)"', html))
 
 
 async def test_the_documentation_page_lists_all_routes(shortener: httpx.AsyncClient) -> None:

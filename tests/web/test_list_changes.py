@@ -40,7 +40,7 @@ def hidden_fields(page: httpx.Response) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("fields", "message", "query", "codes"),
     [
-        ({"action": "add_tag", "tag": "Spring"}, "Added the tag to 2 links.", {"tag": "spring"}, {"dog", "cat1"}),
+        ({"action": "add_tag", "tag": "Spring"}, "tag “Spring” to 2 links.", {"tag": "spring"}, {"dog", "cat1"}),
         ({"action": "remove_tag", "tag": "sale"}, "", {"tag": "sale"}, {"cat0", "cat2", "cat3", "cat4"}),
         ({"action": "disable"}, "Disabled 2 links.", {"state": "disabled"}, {"dog", "cat1"}),
         ({"action": "set_end", "end": "2026-12-24", "zone": "UTC"}, "Changed the last day of 2 links.", {}, None),
@@ -181,16 +181,26 @@ async def test_all_links_to_the_domain_of_a_link_are_disabled(browser: httpx.Asy
     assert {*await found(browser, state="disabled")} == {"bad", "bad2"}
 
 
+@pytest.mark.parametrize(("name", "is_merged"), [("spring", False), ("Pets", True)])
+async def test_renaming_warns_of_a_merge_only_if_the_new_tag_exists(
+    browser: httpx.AsyncClient, name: str, is_merged: bool
+) -> None:
+    await change(browser, action="add_tag", tag="pets", code=["dog"])
+    renaming = await change(browser, "/ui/change?tag=sale", action="rename_tag", tag=name, all="yes")
+    assert renaming.status_code == 200
+    assert ("the two tags will be merged" in text_of(renaming)) == is_merged
+
+
 async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.AsyncClient) -> None:
     """Even if the list shows only some of them because of a search."""
     renaming = await change(browser, "/ui/change?tag=sale&q=cat3", action="rename_tag", tag="spring", all="yes")
-    assert "Rename the tag of 5 links to “spring”?" in text_of(renaming)
+    assert "Rename the tag “sale” to “spring”? This changes every link with this tag (5 links)" in text_of(renaming)
     renamed = await change(browser, "/ui/change?tag=sale&q=cat3", **hidden_fields(renaming))
     assert "5 links" in await result_of(browser, renamed)
     assert len(await found(browser, tag="spring")) == 5
     deleting = await change(browser, "/ui/change?tag=spring", action="delete_tag", tag="", all="yes")
     deleted = await change(browser, "/ui/change?tag=spring", **hidden_fields(deleting))
-    assert "Deleted the tag of 5 links." in await result_of(browser, deleted)
+    assert "Removed the tag “spring” from 5 links." in await result_of(browser, deleted)
     assert await found(browser, tag="spring") == []
     assert len(await found(browser)) == 6
 

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
+from urllib.parse import urlencode
 
 import httpx
 import pytest
@@ -11,7 +12,8 @@ from sqlalchemy import update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from tests.web.conftest import Clock
-from tests.web.test_dashboard import text_of
+from tests.web.test_dashboard import found, shorten, text_of
+from tests.web.test_list_changes import change, hidden_fields
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
@@ -365,3 +367,19 @@ async def test_a_new_password_does_not_change_the_role(browser: httpx.AsyncClien
     await people.invite(ADMIN, ANA, Role.VIEWER)
     await browser.post("/ui/people", data={"email": ANA, "role": "editor"})
     assert [person.role for person in await people.list(ADMIN)] == ["viewer"]
+
+
+async def test_the_links_of_one_person_are_found_and_disabled(
+    browser: httpx.AsyncClient, visitor: httpx.AsyncClient, people: People
+) -> None:
+    await shorten(browser, "https://example.com/", code="mine")
+    await sign_in(visitor, people, Role.EDITOR)
+    for code in ("one", "two"):
+        await shorten(visitor, "https://example.com/", code=code)
+    query = urlencode({"creator": ANA})
+    assert f'href="/ui?{query}">Other links by {ANA}</a>' in (await browser.get("/ui/links/one")).text
+    assert {*await found(browser, creator=ANA)} == {"one", "two"}
+    confirmation = await change(browser, f"/ui/change?{query}", action="disable", all="yes")
+    assert f"Created by: {ANA}" in text_of(confirmation)
+    await change(browser, f"/ui/change?{query}", **hidden_fields(confirmation))
+    assert await found(browser, state="active") == ["mine"]

@@ -208,8 +208,8 @@ def _describe_bots(stats: LinkStats | None) -> Sequence[str]:
     people = stats.access_count - stats.bots
     return [
         Message(
-            "Since the link was created, %(bots)s of %(total)s clicks came from bots, such as search engines and "
-            "link previews, so %(people)s came from people.",
+            "Since the link was created, %(bots)s of %(total)s clicks came from bots, such as search engines, "
+            "link previews and curl, so %(people)s came from people.",
             bots=stats.bots,
             total=stats.access_count,
             people=people,

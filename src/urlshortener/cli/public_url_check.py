@@ -97,7 +97,7 @@ def _explain_failure(subject: str, problem: Exception, *, in_cluster: bool) -> F
     match problem:
         case socket.gaierror():
             advice = Message("Create a DNS record that leads to this machine.")
-            return error(subject, Message("its host name has no address"), advice)
+            return error(subject, Message("this server cannot resolve its host name"), advice)
         case ssl.SSLCertVerificationError():
             advice = Message("Renew it. If that fails, the log of the proxy or of certbot has the reason.")
             description = Message("its certificate is not valid: %(reason)s", reason=problem.verify_message)

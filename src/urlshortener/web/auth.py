@@ -45,6 +45,7 @@ class ApiKeyAuth:
                 if (principal := await self._api_keys.find(key, is_read=is_read)) is not None:
                     return principal
         raise Unauthorized(
-            "The API key is missing or wrong. Send it as Authorization: Bearer or X-Api-Key. The first key is the value"
-            " of the setting ADMIN_TOKEN. If that is not set, it is in the file DATA_DIR/admin-token."
+            "The API key is missing, wrong, expired or revoked. Send it as Authorization: Bearer or X-Api-Key. The"
+            " first key is the value of the setting ADMIN_TOKEN. If that is not set, it is in the file"
+            " DATA_DIR/admin-token."
         )

@@ -86,7 +86,9 @@ class LinkAnalytics:
         datetime | None, Field(description="The last redirect ever, even if it is outside the period.")
     ]
     bots: Annotated[int, Field(description="Redirects of bots.")]
-    visitors: Annotated[int, Field(description="The sum of each day's distinct visitors, accurate to 2 %.")]
+    visitors: Annotated[
+        int, Field(description="The sum of each day's distinct visitors, including bots. Accurate to 2 %.")
+    ]
     start: Annotated[date, Field(description="The first day.")] = OMITTED
     end: Annotated[date, Field(description="The day after the last day.")] = OMITTED
     previous: Annotated[Totals, Field(description="The previous period. Omitted if its counts were deleted.")] = OMITTED
@@ -132,7 +134,7 @@ class Summary:
     end: Annotated[date, Field(description="The day after the last day.")]
     access_count: Annotated[int, Field(description="All redirects, including those of bots.")]
     bots: int
-    visitors: Annotated[int, Field(description="The sum of each link's distinct visitors on each day.")]
+    visitors: Annotated[int, Field(description="The sum of each link's distinct visitors on each day, including bots.")]
     previous: Annotated[Totals, Field(description="The previous period. Omitted if its counts were deleted.")] = OMITTED
 
     @classmethod

@@ -5,6 +5,7 @@ import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
+from typing import Any
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
@@ -16,7 +17,7 @@ from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.tags import normalise_tag, split_tags
+from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
@@ -30,13 +31,18 @@ from urlshortener.web.translation import format_date, translate
 
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
 _COUNT = re.compile("[0-9]{1,12}")
+_REMOVE_TAG = Message("Remove the tag “%(tag)s” from %(links)s")
+_REMOVED_TAG = Message("Removed the tag “%(tag)s” from %(links)s.")
 
 # The actions for many links, and the message that the list shows after each.
 _ACTIONS = {
-    "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added the tag to %(links)s.")),
-    "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed the tag from %(links)s.")),
-    "rename_tag": (Message("Rename the tag of %(links)s to “%(tag)s”"), Message("Renamed the tag of %(links)s.")),
-    "delete_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Deleted the tag of %(links)s.")),
+    "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added the tag “%(tag)s” to %(links)s.")),
+    "remove_tag": (_REMOVE_TAG, _REMOVED_TAG),
+    "rename_tag": (
+        Message("Rename the tag “%(old_tag)s” to “%(tag)s”"),
+        Message("Renamed the tag to “%(tag)s” on %(links)s."),
+    ),
+    "delete_tag": (_REMOVE_TAG, _REMOVED_TAG),
     "set_end": (Message("Set the last day of %(links)s to %(end)s"), Message("Changed the last day of %(links)s.")),
     "remove_end": (Message("Remove the last day from %(links)s"), Message("Removed the last day from %(links)s.")),
     "set_expired_url": (
@@ -60,7 +66,8 @@ def message_of(query: QueryParams) -> str:
     action, count = query.get("done", ""), query.get("count", "")
     if action not in _ACTIONS or not _COUNT.fullmatch(count):
         return ""
-    return translate(_ACTIONS[action][1], links=count_links(int(count)))
+    tag = query.get("changed_tag", "")[:MAX_TAG_LENGTH]
+    return translate(_ACTIONS[action][1], links=count_links(int(count)), tag=tag)
 
 
 _PAGES = {"print": QR_CODES, "download": DOWNLOAD}
@@ -130,7 +137,7 @@ class ChangePages:
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":
-            return _finished(view, "erase", await self._erase(principal, codes))
+            return _finished(view, form, await self._erase(principal, codes))
         change = _read_change(form, view)
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
@@ -138,7 +145,7 @@ class ChangePages:
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
         # Restored links are not selected, or the next "Delete" would include them.
-        return _finished(view, form["action"], count, () if change.restore else codes)
+        return _finished(view, form, count, () if change.restore else codes)
 
     async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
         """Erase deleted links permanently, and return their number. Links that have been restored are kept."""
@@ -164,15 +171,19 @@ class ChangePages:
         if after is None or "total" not in form:
             count = await self._links.count_changes(principal, selection, change, own_hosts)
             if "total" not in form or count > _number(form["total"]):  # ask again if more links match by now
-                return await _confirmation(view, form, count)
+                return await _confirmation(view, form, count, merges_tags=await self._merges_tags(principal, form))
         changed = await self._links.change_many(principal, selection, change, own_hosts, after)
         count = _number(form.get("count", "0")) + changed.count
         if changed.next is None:
             if form["action"] in _TAG_ACTIONS:
                 view = ListView(tag=form["tag"] if form["action"] == "rename_tag" else "")
-            return _finished(view, form["action"], count)
+            return _finished(view, form, count)
         total = max(_number(form["total"]), count)
         return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
+
+    async def _merges_tags(self, principal: Principal, form: Mapping[str, str]) -> bool:
+        """Whether the form renames a tag, and some link already has the new name."""
+        return form["action"] == "rename_tag" and await self._links.count(principal, LinkFilter(tag=form["tag"]), 1) > 0
 
     def _view(self, request: Request) -> ListView:
         return ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request))
@@ -221,9 +232,9 @@ def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
     return dataclasses.replace(view.selection, created_before=min(end, view.selection.created_before or end))
 
 
-async def _confirmation(view: ListView, form: Mapping[str, str], total: int) -> Response:
+async def _confirmation(view: ListView, form: Mapping[str, str], total: int, *, merges_tags: bool) -> Response:
     """Ask whether to change all these links."""
-    response = await _step("confirm_change.html", view, form, total, {})
+    response = await _step("confirm_change.html", view, form, total, {}, merges_tags=merges_tags)
     response.headers["HX-Push-Url"] = view.url()  # so that going back and reloading both show the list
     return response
 
@@ -236,18 +247,20 @@ async def _progress(view: ListView, form: Mapping[str, str], *, total: int, coun
 
 
 async def _step(
-    template: str, view: ListView, form: Mapping[str, str], total: int, state: Mapping[str, str]
+    template: str, view: ListView, form: Mapping[str, str], total: int, state: Mapping[str, str], **values: Any
 ) -> Response:
     """Show a page whose form contains the fields for the next step."""
     fields = {name: form.get(name, "") for name in ("action", "tag", "end", "expired_url", "zone", "asked_at")}
-    title = translate(_ACTIONS[form["action"]][0], links=count_links(total), **fields | {"end": _day(fields["end"])})
+    names = fields | {"end": _day(fields["end"]), "old_tag": view.tag, "links": count_links(total)}
+    title = translate(_ACTIONS[form["action"]][0], **names)
     fields |= {"all": "yes", "total": str(total), **state}
-    return await render(template, title=title, fields=fields, total=total, view=view, states=STATES)
+    return await render(template, title=title, fields=fields, total=total, view=view, states=STATES, **values)
 
 
-def _finished(view: ListView, action: str, count: int, selected: Sequence[str] = ()) -> Response:
+def _finished(view: ListView, form: Mapping[str, str], count: int, selected: Sequence[str] = ()) -> Response:
     """Return to the list. The links with these codes remain selected, for another change."""
-    return redirect(view.url_of(HOME, done=action, count=count, selected=selected))
+    tag = {"changed_tag": form.get("tag", "").strip()[:MAX_TAG_LENGTH]} if form["action"].endswith("_tag") else {}
+    return redirect(view.url_of(HOME, done=form["action"], count=count, selected=selected, **tag))
 
 
 def _day(text: str) -> str:

@@ -67,7 +67,6 @@ class GroupPages:
             tags=shown,
             first=first,
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
-            max_length=MAX_TAG_LENGTH,
             view=view,
             dates=period and format_period(period),
             periods={"": Message("In total"), **self._clicks.group_periods()},

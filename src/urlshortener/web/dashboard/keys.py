@@ -19,7 +19,7 @@ from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redir
 from urlshortener.web.public_url import PublicUrl
 
 _ROLES = {
-    Role.EDITOR: Message("Create and change links"),
+    Role.EDITOR: Message("Create, change and delete links"),
     Role.VIEWER: Message("Only read"),
     Role.ADMIN: Message("Everything, also keys"),
 }

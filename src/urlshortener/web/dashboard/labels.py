@@ -50,11 +50,12 @@ def readable_url(url: str) -> str:
 
 def short_target(url: str) -> str:
     """Return a target for a list. If its query has only UTM parameters, show their values without their names."""
-    address, _, query = url.removeprefix("https://").partition("?")
+    url = url.removeprefix("https://www.").removeprefix("https://")
+    address, _, query = url.partition("?")
     if _CAMPAIGN_QUERY.fullmatch(query):
         values = (part.partition("=")[2].replace("%20", " ") for part in query.split("&"))
         return readable_url(" · ".join((address, *values)))
-    return readable_url(url.removeprefix("https://"))
+    return readable_url(url)
 
 
 def _decode_character(match: re.Match[str]) -> str:

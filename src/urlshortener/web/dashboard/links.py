@@ -133,21 +133,25 @@ class LinkPages:
         return await self._link_page(request, principal, link, settings_form(link, reader_zone(request)))
 
     async def update(self, request: Request, principal: Principal) -> Response:
-        """Change the settings of a link, or delete it."""
+        """Change the settings of a link, or only enable, disable or delete it."""
         form = await read_form(request)
         if "delete" in form:
             await self._links.delete(principal, request.path_params["code"])
             return redirect(f"{HOME}?{urlencode({'deleted': request.path_params['code']})}")
         link = await self._links.get(principal, request.path_params["code"])
+        own_hosts, url = self._public_url.own_hosts(request.scope), self._view(request, link).url()
+        if "enable" in form:
+            await self._links.update(principal, link.code, Change(enabled=form["enable"] == "yes"), own_hosts)
+            return redirect(url)
         try:
             change = read_changes(form)
             if change != Change():
-                await self._links.update(principal, link.code, change, self._public_url.own_hosts(request.scope))
+                await self._links.update(principal, link.code, change, own_hosts)
         except NotFound:
             raise
         except InvalidRequest as error:
             return await self._link_page(request, principal, link, form, error)
-        return redirect(self._view(request, link).url() + "&saved=1#saved")
+        return redirect(f"{url}&saved=1#saved")
 
     async def show_qr_codes(self, request: Request, principal: Principal) -> Response:
         """Show the QR codes of the links with the codes in the URL, or of the links that match its filters."""

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import unquote, urlencode
 
 from starlette.datastructures import QueryParams
 
@@ -61,6 +61,7 @@ class ListView:
     tag: str = ""
     domain: str = ""
     target: str = ""  # an exact URL
+    creator: str = ""  # the name of a principal
     state: str = ""  # a key of STATES
     since: date | None = None  # only links created on or after this day
     until: date | None = None  # only links created on or before this day
@@ -73,17 +74,17 @@ class ListView:
     def read(cls, query: QueryParams, origin: str, zone: tzinfo) -> "ListView":
         """Read the query of a request. Invalid states, dates and orders are ignored.
 
-        `origin` is removed from the search text, so that a short URL finds its link.
+        If the search text is a short URL at `origin`, it is replaced with its code.
         """
         state, sort, period = (query.get(name, "") for name in ("state", "sort", "period"))
-        text = query.get("q", "").replace("\0", " ").strip()
-        for prefix in (f"{origin}/", f"{origin.partition('://')[2]}/"):
-            text = text.removeprefix(prefix)
+        text = query.get("q", "").strip()
+        text = _code_in(text, origin).replace("\0", " ").strip()
         return cls(
             text[:_MAX_SEARCH_LENGTH],
             query.get("tag", "").strip(),
             query.get("domain", "").strip(),
             query.get("target", "").strip(),
+            query.get("creator", ""),
             state if state in STATES else "",
             _parse_day(query.get("since", "")),
             _parse_day(query.get("until", "")),
@@ -126,7 +127,7 @@ class ListView:
     @property
     def has_other_filters(self) -> bool:
         """Whether there are filters other than the text and the state."""
-        return any((self.tag, self.domain, self.target, self.since, self.until))
+        return any((self.tag, self.domain, self.target, self.creator, self.since, self.until))
 
     @property
     def selection(self) -> LinkFilter:
@@ -138,6 +139,7 @@ class ListView:
             tag=self.tag or None,
             domain=self.domain or None,
             target=self.target or None,
+            created_by=self.creator or None,
             state=self.state or None,
             created_after=self._midnight(self.since),
             created_before=self._midnight(self.until and self.until + timedelta(days=1)),
@@ -166,6 +168,13 @@ def common_tags(links: Iterable[Link]) -> Sequence[str]:
     """Return the most frequent tags of these links, sorted by name. Reading all tags would delay a page."""
     counts = Counter(tag for link in links for tag in link.tags)
     return sorted(tag for tag, _ in counts.most_common(_MAX_COMMON_TAGS))
+
+
+def _code_in(text: str, origin: str) -> str:
+    """Return the code if the text is a short URL, even with another scheme or a query. Otherwise, return the text."""
+    host = re.escape(origin.partition("://")[2])
+    short_url = re.match(rf"(?:https?://)?{host}/([^/?#]*)", text, re.IGNORECASE)
+    return unquote(short_url[1]) if short_url else text
 
 
 def _url(path: str, query: Mapping[str, object]) -> str:

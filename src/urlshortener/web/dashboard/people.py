@@ -19,7 +19,7 @@ from urlshortener.web.dashboard.sign_in import INVITATION
 from urlshortener.web.public_url import PublicUrl
 
 _ROLES = {
-    Role.EDITOR: Message("Editor: create and change links"),
+    Role.EDITOR: Message("Editor: create, change and delete links"),
     Role.VIEWER: Message("Viewer: only read"),
     Role.ADMIN: Message("Admin: everything, also people and keys"),
 }
@@ -67,7 +67,9 @@ class PeoplePages:
             question = Message("Remove %(name)s?", name=person.email)
             is_me = person.email == principal.name
             consequence = (
-                Message("You will lose your own access.") if is_me else Message("This person will lose access.")
+                Message("You will lose your own access.")
+                if is_me
+                else Message("This person will lose access. Their links will keep working.")
             )
             return await ask_to_confirm(PEOPLE, {"remove": person_id}, question, consequence, Message("Remove"))
         await self._people.remove(principal, person_id)

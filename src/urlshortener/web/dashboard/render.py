@@ -22,6 +22,7 @@ from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidParameter, NotFound
 from urlshortener.links.own_hosts import is_loopback
+from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
@@ -214,6 +215,7 @@ _TEMPLATES.globals |= {
     "is_loopback": is_loopback,
     "max_group_links": MAX_LINKS,
     "max_ranked_links": MAX_RANKED_LINKS,
+    "max_tag_length": MAX_TAG_LENGTH,
     "languages": LANGUAGES,
     "dimension_names": DIMENSION_NAMES,
     "role_names": ROLE_NAMES,

@@ -132,9 +132,10 @@ document.addEventListener("htmx:confirm", (event) => {
   if (isSendingForm()) event.preventDefault();
 });
 
-// A double click is one action.
+// A double click is one action. After a fast response, its second click would otherwise undo "Disable".
 document.addEventListener("click", (event) => {
-  if (event.detail > 1 && event.target.closest("button") && isSendingForm()) event.preventDefault();
+  const button = event.target.closest("button");
+  if (event.detail > 1 && button && (isSendingForm() || button.id === "switch")) event.preventDefault();
 });
 
 // While the button of a form is disabled, the browser ignores Enter without any event for the form.
@@ -292,8 +293,15 @@ document.addEventListener("click", (event) => {
   const link = event.target.closest("a[href^='#']");
   if (!link) return;
   event.preventDefault();
-  document.querySelector(link.hash).focus();
+  const target = document.querySelector(link.hash);
+  target.focus({ preventScroll: true });
+  target.scrollIntoView();
 });
+
+// The button for deleting is at the end of its section, so it may appear below the window.
+document.addEventListener("toggle", ({ target }) => {
+  if (target.matches(".danger[open]")) target.scrollIntoView({ block: "nearest" });
+}, true);
 
 // After "Edit" in the list, htmx only scrolls to the field.
 document.addEventListener("htmx:afterSettle", (event) => {
@@ -438,6 +446,11 @@ const isUsable = (control) => (control.closest("#selected") ?? control).checkVis
 function press(key) {
   const selector = `[aria-keyshortcuts="${CSS.escape(key)}"]`;
   const link = document.activeElement.closest(".links li");
+  // Without a selection, these keys select the link that has the focus. "Delete" must then be pressed again.
+  if (link && ["t", "Delete"].includes(key) && !document.querySelector(".links :checked")) {
+    link.querySelector("[type=checkbox]")?.click();
+    if (key === "Delete") return true;
+  }
   const control = link?.querySelector(selector)
     ?? [...document.querySelectorAll(selector)].find((each) => !each.closest(".links") && isUsable(each));
   if (!control) return false;
@@ -491,9 +504,13 @@ document.addEventListener("keydown", (event) => {
       event.target.blur();
     }
     // The URL field has the focus when the list appears. While it is empty, / and ? are shortcuts: no URL begins with them.
-    if (!event.target.matches(".shorten #url:placeholder-shown") || !"/?".includes(event.key)) return;
+    const isShortcut = event.target.matches(".shorten #url:placeholder-shown") && "/?".includes(event.key);
+    if (!isShortcut && event.key !== "ArrowDown") return;
   }
-  const actions = { "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1), Enter: openLink };
+  const actions = {
+    "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1), Enter: openLink,
+    ArrowDown: () => event.target.id === "search" && goToLink(1),
+  };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
   if (!isDone) return;
   event.preventDefault(); // do not type the key into the field that now has the focus
