@@ -196,7 +196,7 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         page.get_by_label("Shorten a link").fill(TARGET)
         page.get_by_label("Tag", exact=True).fill("most")
         page.keyboard.press("Enter")
-        expect(page.get_by_text("Added the tag “most” to 24 links.")).to_be_visible()
+        expect(page.get_by_text("Added the tag to 24 links.")).to_be_visible()
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
         all_matching.check()
         page.get_by_role("button", name="Delete", exact=True).click()

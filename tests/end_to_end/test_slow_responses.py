@@ -102,7 +102,7 @@ def test_the_focus_stays_in_the_tag_field_so_that_keys_are_not_shortcuts(chromiu
         field.press("Enter")
         field.fill("pai")
         release(page, held)
-        expect(page.get_by_text("Added the tag “first” to 1 link.")).to_be_visible()
+        expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
         page.keyboard.type("d")
         expect(field).to_have_value("paid")
 
@@ -188,6 +188,20 @@ def test_the_tag_filter_can_be_typed_while_a_change_is_sent(chromium: Browser, s
         expect(page).to_have_url(re.compile("tag=friday"))
 
 
+def test_the_arrow_key_leaves_the_search_only_for_its_results(chromium: Browser, system: System) -> None:
+    code, _ = create_link(system), create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        held = hold_next(page, "?q=")
+        page.get_by_label("Search").fill(code)
+        page.keyboard.press("ArrowDown")
+        expect(page.get_by_label("Search")).to_be_focused()
+        release(page, held)
+        expect(page.locator("#announcement")).to_have_text("1 link")
+        page.keyboard.press("ArrowDown")
+        expect(page.get_by_role("link", name=code, exact=True)).to_be_focused()
+
+
 def test_keys_are_not_shortcuts_right_after_their_field_has_disappeared(chromium: Browser, system: System) -> None:
     code, other = create_link(system), create_link(system)
     with new_page(chromium) as page:
@@ -217,7 +231,7 @@ def test_links_that_are_selected_during_a_change_stay_selected(chromium: Browser
         page.get_by_label(f"Select {second}").check()
         page.get_by_label(f"Select {first}").uncheck()
         release(page, held)
-        expect(page.get_by_text("Added the tag “spring” to 1 link.")).to_be_visible()
+        expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
         expect(page.get_by_label(f"Select {first}")).not_to_be_checked()
         expect(page.get_by_label(f"Select {second}")).to_be_checked()
 
@@ -343,7 +357,7 @@ def test_a_finished_search_is_not_repeated_after_a_change(chromium: Browser, sys
         page.get_by_label(f"Select {code}").check()
         page.get_by_label("Tag", exact=True).fill("spring")
         page.keyboard.press("Enter")
-        expect(page.get_by_text("Added the tag “spring” to 1 link.")).to_be_visible()
+        expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
         expect(page.get_by_label("Search")).to_have_value(code)
         expect(page.get_by_label(f"Select {code}")).to_be_checked()
 

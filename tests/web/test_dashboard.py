@@ -666,10 +666,10 @@ async def test_a_value_in_a_breakdown_links_to_the_graph_of_its_clicks(
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await follow(stats, clock, GERMAN, GERMAN, LOCAL)
-    page = (await browser.get("/ui/links/cat?period=30d")).text
-    address = re.search(r'<a href="([^"]*country=DE[^"]*)"', page)
+    page = await browser.get("/ui/links/cat?period=30d")
+    address = re.search(r'<a href="([^"]*country=DE[^"]*)"', page.text)
     assert address is not None
-    filtered = await browser.get(address[1].replace("&amp;", "&"))
+    filtered = await browser.get(page.url.join(address[1].replace("&amp;", "&")))
     assert figures(filtered)["Clicks by people"] == "2"
     assert "Oct 25, 2026 – Nov 23, 2026" in text_of(filtered)
     assert 'href="/ui/links/cat?period=30d" aria-label="Remove the filter Germany"' in filtered.text
@@ -757,7 +757,7 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
     await follow(stats, clock, GERMAN, LOCAL, GERMAN)
     countries = await browser.get("/ui/links/cat?csv=country")
     assert countries.headers["content-disposition"].endswith("''cat_country_2026-11-23_2026-11-23.csv")
-    assert countries.text.splitlines() == ["\ufeffcountry,clicks", "DE,2", "unknown,1"]
+    assert countries.text.splitlines() == ["\ufeffcountry,clicks,name", "DE,2,Germany", "unknown,1,unknown"]
     hours = (await browser.get("/ui/links/cat?period=today&csv=clicks")).text.splitlines()
     assert (hours[0], hours[11]) == ("\ufeffhour,clicks,period_before", "2026-11-23 10:00,3,0")
     assert (await browser.get("/ui/links/cat?csv=colour")).status_code == 404

@@ -322,7 +322,15 @@ async def test_the_list_shows_a_campaign_without_the_names_of_its_parameters(
 
 
 @pytest.mark.parametrize(
-    "text", ["https://s.example/cat1", "HTTP://S.Example/cat1/", "s.example/cat1?fbclid=x", "s.example/%63at1#top"]
+    "text",
+    [
+        "https://s.example/cat1",
+        "HTTP://S.Example/cat1/",
+        "s.example/cat1+",
+        "s.example/cat1.",
+        "s.example/cat1?fbclid=x",
+        "s.example/%63at1#top",
+    ],
 )
 async def test_a_pasted_short_url_finds_its_link(browser: httpx.AsyncClient, text: str) -> None:
     await shorten(browser, "https://example.com/", code="cat1")
@@ -333,12 +341,14 @@ async def test_a_pasted_short_url_finds_its_link(browser: httpx.AsyncClient, tex
 async def test_the_list_shortens_targets(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://www.example.com/secure")
     await shorten(browser, "http://www.example.com/insecure")
+    await shorten(browser, "https://www.com/a.b")
     page = text_of(await browser.get("/ui"))
     assert " example.com/secure" in page
+    assert " www.com/a.b" in page
     assert " http://www.example.com/insecure" in page
 
 
-async def test_saving_a_disabled_link_does_not_say_that_it_leads_somewhere(browser: httpx.AsyncClient) -> None:
+async def test_saving_a_link_shows_its_state(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     page = text_of(await browser.post("/ui/links/cat", data={"shown_enabled": "on"}, follow_redirects=True))
-    assert "Saved. Visitors see that the link is no longer available." in page
+    assert "Saved. disabled Target: https://example.com/" in page

@@ -40,7 +40,7 @@ def hidden_fields(page: httpx.Response) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("fields", "message", "query", "codes"),
     [
-        ({"action": "add_tag", "tag": "Spring"}, "tag “Spring” to 2 links.", {"tag": "spring"}, {"dog", "cat1"}),
+        ({"action": "add_tag", "tag": "Spring"}, "Added the tag to 2 links.", {"tag": "spring"}, {"dog", "cat1"}),
         ({"action": "remove_tag", "tag": "sale"}, "", {"tag": "sale"}, {"cat0", "cat2", "cat3", "cat4"}),
         ({"action": "disable"}, "Disabled 2 links.", {"state": "disabled"}, {"dog", "cat1"}),
         ({"action": "set_end", "end": "2026-12-24", "zone": "UTC"}, "Changed the last day of 2 links.", {}, None),
@@ -200,7 +200,7 @@ async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.Asyn
     assert len(await found(browser, tag="spring")) == 5
     deleting = await change(browser, "/ui/change?tag=spring", action="delete_tag", tag="", all="yes")
     deleted = await change(browser, "/ui/change?tag=spring", **hidden_fields(deleting))
-    assert "Removed the tag “spring” from 5 links." in await result_of(browser, deleted)
+    assert "Deleted the tag of 5 links." in await result_of(browser, deleted)
     assert await found(browser, tag="spring") == []
     assert len(await found(browser)) == 6
 

@@ -26,7 +26,7 @@ from urlshortener.errors import InvalidParameter, NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import chart
-from urlshortener.web.translation import DAY_AND_MONTH, format_date, local_time
+from urlshortener.web.translation import DAY_AND_MONTH, country_name, format_date, local_time
 
 _DAY = timedelta(days=1)
 _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
@@ -378,6 +378,8 @@ class ClicksReader:
         elif content in DIMENSIONS:
             counts = {**clicks.breakdown.clicks[content], "other": clicks.breakdown.other[content]}
             rows = [{content: value, "clicks": count} for value, count in counts.items() if count]
+            if content == "country":
+                rows = [{**row, "name": country_name(str(row[content]))} for row in rows]
         else:
             raise NotFound(Message("There is no such table."))
         parts = [name, *(view.value if view.value and content == "clicks" else ()), content]

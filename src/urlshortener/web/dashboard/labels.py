@@ -13,6 +13,7 @@ from urlshortener.web.translation import country_name
 
 _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8
 _CAMPAIGN_QUERY = re.compile("utm_[a-z]+=[^&#]+(?:&utm_[a-z]+=[^&#]+)*")
+_USUAL_PREFIX = re.compile(r"^https://(?:www\.(?=[\w-]+\.\w))?")  # `www.com` keeps its first part
 _JAPANESE_PUNCTUATION = frozenset("・、。「」")
 _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
 
@@ -50,7 +51,7 @@ def readable_url(url: str) -> str:
 
 def short_target(url: str) -> str:
     """Return a target for a list. If its query has only UTM parameters, show their values without their names."""
-    url = url.removeprefix("https://www.").removeprefix("https://")
+    url = _USUAL_PREFIX.sub("", url)
     address, _, query = url.partition("?")
     if _CAMPAIGN_QUERY.fullmatch(query):
         values = (part.partition("=")[2].replace("%20", " ") for part in query.split("&"))

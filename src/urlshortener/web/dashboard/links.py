@@ -140,8 +140,8 @@ class LinkPages:
             return redirect(f"{HOME}?{urlencode({'deleted': request.path_params['code']})}")
         link = await self._links.get(principal, request.path_params["code"])
         own_hosts, url = self._public_url.own_hosts(request.scope), self._view(request, link).url()
-        if "enable" in form:
-            await self._links.update(principal, link.code, Change(enabled=form["enable"] == "yes"), own_hosts)
+        if form.get("action") in ("enable", "disable"):
+            await self._links.update(principal, link.code, Change(enabled=form["action"] == "enable"), own_hosts)
             return redirect(url)
         try:
             change = read_changes(form)

@@ -12,6 +12,7 @@ from urllib.parse import unquote, urlencode
 from starlette.datastructures import QueryParams
 
 from urlshortener.errors import InvalidRequest
+from urlshortener.links.codes import codes_in_path
 from urlshortener.links.link import Link
 from urlshortener.links.selection import (
     ACTIVE,
@@ -77,8 +78,7 @@ class ListView:
         If the search text is a short URL at `origin`, it is replaced with its code.
         """
         state, sort, period = (query.get(name, "") for name in ("state", "sort", "period"))
-        text = query.get("q", "").strip()
-        text = _code_in(text, origin).replace("\0", " ").strip()
+        text = _search_text(query.get("q", "").replace("\0", " ").strip(), origin)
         return cls(
             text[:_MAX_SEARCH_LENGTH],
             query.get("tag", "").strip(),
@@ -170,11 +170,12 @@ def common_tags(links: Iterable[Link]) -> Sequence[str]:
     return sorted(tag for tag, _ in counts.most_common(_MAX_COMMON_TAGS))
 
 
-def _code_in(text: str, origin: str) -> str:
-    """Return the code if the text is a short URL, even with another scheme or a query. Otherwise, return the text."""
+def _search_text(text: str, origin: str) -> str:
+    """Replace a short URL with its code. Its scheme, subpages and query do not matter."""
     host = re.escape(origin.partition("://")[2])
-    short_url = re.match(rf"(?:https?://)?{host}/([^/?#]*)", text, re.IGNORECASE)
-    return unquote(short_url[1]) if short_url else text
+    short_url = re.match(rf"(?:https?://)?{host}(/[^/?#]*)", text, re.IGNORECASE)
+    codes = codes_in_path(unquote(short_url[1])) if short_url else ()
+    return codes[0] if codes else text
 
 
 def _url(path: str, query: Mapping[str, object]) -> str:

@@ -132,10 +132,9 @@ document.addEventListener("htmx:confirm", (event) => {
   if (isSendingForm()) event.preventDefault();
 });
 
-// A double click is one action. After a fast response, its second click would otherwise undo "Disable".
+// A double click is one action.
 document.addEventListener("click", (event) => {
-  const button = event.target.closest("button");
-  if (event.detail > 1 && button && (isSendingForm() || button.id === "switch")) event.preventDefault();
+  if (event.detail > 1 && event.target.closest("button") && isSendingForm()) event.preventDefault();
 });
 
 // While the button of a form is disabled, the browser ignores Enter without any event for the form.
@@ -172,7 +171,7 @@ function sendDelayedSearch() {
 
 // "Undo" returns to the current view, which a search may have changed.
 document.addEventListener("htmx:configRequest", ({ detail }) => {
-  if (detail.elt.matches("form.message")) detail.path = `/ui/change${location.search}`;
+  if (detail.elt.matches("form:has(#deleted)")) detail.path = `/ui/change${location.search}`;
 });
 
 // ---- unsaved input
@@ -298,7 +297,7 @@ document.addEventListener("click", (event) => {
   target.scrollIntoView();
 });
 
-// The button for deleting is at the end of its section, so it may appear below the window.
+// When its section is opened, the "Delete" button may be outside the viewport.
 document.addEventListener("toggle", ({ target }) => {
   if (target.matches(".danger[open]")) target.scrollIntoView({ block: "nearest" });
 }, true);
@@ -509,7 +508,7 @@ document.addEventListener("keydown", (event) => {
   }
   const actions = {
     "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1), Enter: openLink,
-    ArrowDown: () => event.target.id === "search" && goToLink(1),
+    ArrowDown: () => event.target.id === "search" && !unappliedFilters.size && goToLink(1), // not into an outdated list
   };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
   if (!isDone) return;
