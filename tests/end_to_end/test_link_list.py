@@ -403,3 +403,24 @@ def test_a_link_is_disabled_and_enabled_at_the_top_of_its_page(chromium: Browser
         expect(page.get_by_label("Note")).to_have_value("Not saved")
         page.get_by_role("button", name="Enable").click()
         expect(page.get_by_label("Enabled: visitors are redirected")).to_be_checked()
+
+
+def test_the_second_click_of_a_double_click_is_ignored_after_the_response(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link").first.click()
+        page.get_by_role("button", name="Disable").click()
+        expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
+        page.get_by_text("Other periods").hover()
+        page.mouse.down(click_count=2)
+        page.mouse.up(click_count=2)
+        expect(page.get_by_role("link", name="Yesterday")).to_be_hidden()
+        page.get_by_text("Other periods").click()
+        expect(page.get_by_role("link", name="Yesterday")).to_be_visible()
+
+
+def test_the_heading_gets_the_focus_after_a_link_is_disabled(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link").first.click()
+        expect(page.get_by_role("heading", level=1)).to_be_focused()
+        page.get_by_role("button", name="Disable").press("Enter")
+        expect(page.get_by_role("heading", level=1, name="disabled")).to_be_focused()

@@ -754,6 +754,7 @@ async def test_the_page_explains_the_count_on_request(
 
 async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
     await shorten(browser, "https://example.com/", code="cat")
+    assert (await browser.get("/ui/links/cat?csv=country")).text.splitlines() == ["\ufeffcountry,clicks,name"]
     await follow(stats, clock, GERMAN, LOCAL, GERMAN)
     countries = await browser.get("/ui/links/cat?csv=country")
     assert countries.headers["content-disposition"].endswith("''cat_country_2026-11-23_2026-11-23.csv")

@@ -328,6 +328,8 @@ async def test_the_list_shows_a_campaign_without_the_names_of_its_parameters(
         "HTTP://S.Example/cat1/",
         "s.example/cat1+",
         "s.example/cat1.",
+        "s.example//cat1",
+        "s.example/cat1's",
         "s.example/cat1?fbclid=x",
         "s.example/%63at1#top",
     ],

@@ -376,9 +376,9 @@ async def test_the_links_of_one_person_are_found_and_disabled(
     await sign_in(visitor, people, Role.EDITOR)
     for code in ("one", "two"):
         await shorten(visitor, "https://example.com/", code=code)
-    query = urlencode({"creator": ANA})
+    query = urlencode({"created_by": ANA})
     assert f'href="/ui?{query}">Other links by {ANA}</a>' in (await browser.get("/ui/links/one")).text
-    assert {*await found(browser, creator=ANA)} == {"one", "two"}
+    assert {*await found(browser, created_by=ANA)} == {"one", "two"}
     confirmation = await change(browser, f"/ui/change?{query}", action="disable", all="yes")
     assert f"Created by: {ANA}" in text_of(confirmation)
     await change(browser, f"/ui/change?{query}", **hidden_fields(confirmation))

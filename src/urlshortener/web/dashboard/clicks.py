@@ -373,17 +373,19 @@ class ClicksReader:
         clicks = await self.read(view, subject)
         if clicks is None:
             raise Unavailable(Message("The counts cannot be read at the moment."))
+        columns = [content, "clicks"]
         if content == "clicks":
             rows = _graph_rows(clicks, reader_zone)
         elif content in DIMENSIONS:
             counts = {**clicks.breakdown.clicks[content], "other": clicks.breakdown.other[content]}
             rows = [{content: value, "clicks": count} for value, count in counts.items() if count]
             if content == "country":
+                columns.append("name")
                 rows = [{**row, "name": country_name(str(row[content]))} for row in rows]
         else:
             raise NotFound(Message("There is no such table."))
         parts = [name, *(view.value if view.value and content == "clicks" else ()), content]
-        return csv_download(to_csv({"items": rows}, [content, "clicks"]), parts, clicks.period)
+        return csv_download(to_csv({"items": rows}, columns), parts, clicks.period)
 
 
 @asynccontextmanager

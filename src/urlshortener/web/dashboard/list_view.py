@@ -12,7 +12,7 @@ from urllib.parse import unquote, urlencode
 from starlette.datastructures import QueryParams
 
 from urlshortener.errors import InvalidRequest
-from urlshortener.links.codes import codes_in_path
+from urlshortener.links.codes import code_in_path
 from urlshortener.links.link import Link
 from urlshortener.links.selection import (
     ACTIVE,
@@ -62,7 +62,7 @@ class ListView:
     tag: str = ""
     domain: str = ""
     target: str = ""  # an exact URL
-    creator: str = ""  # the name of a principal
+    created_by: str = ""  # the name of a principal
     state: str = ""  # a key of STATES
     since: date | None = None  # only links created on or after this day
     until: date | None = None  # only links created on or before this day
@@ -84,7 +84,7 @@ class ListView:
             query.get("tag", "").strip(),
             query.get("domain", "").strip(),
             query.get("target", "").strip(),
-            query.get("creator", ""),
+            query.get("created_by", ""),
             state if state in STATES else "",
             _parse_day(query.get("since", "")),
             _parse_day(query.get("until", "")),
@@ -127,7 +127,7 @@ class ListView:
     @property
     def has_other_filters(self) -> bool:
         """Whether there are filters other than the text and the state."""
-        return any((self.tag, self.domain, self.target, self.creator, self.since, self.until))
+        return any((self.tag, self.domain, self.target, self.created_by, self.since, self.until))
 
     @property
     def selection(self) -> LinkFilter:
@@ -139,7 +139,7 @@ class ListView:
             tag=self.tag or None,
             domain=self.domain or None,
             target=self.target or None,
-            created_by=self.creator or None,
+            created_by=self.created_by or None,
             state=self.state or None,
             created_after=self._midnight(self.since),
             created_before=self._midnight(self.until and self.until + timedelta(days=1)),
@@ -173,9 +173,9 @@ def common_tags(links: Iterable[Link]) -> Sequence[str]:
 def _search_text(text: str, origin: str) -> str:
     """Replace a short URL with its code. Its scheme, subpages and query do not matter."""
     host = re.escape(origin.partition("://")[2])
-    short_url = re.match(rf"(?:https?://)?{host}(/[^/?#]*)", text, re.IGNORECASE)
-    codes = codes_in_path(unquote(short_url[1])) if short_url else ()
-    return codes[0] if codes else text
+    short_url = re.match(rf"(?:https?://)?{host}(/+[^/?#]*)", text, re.IGNORECASE)
+    code = code_in_path(unquote(short_url[1])) if short_url else None
+    return code or text
 
 
 def _url(path: str, query: Mapping[str, object]) -> str:

@@ -132,10 +132,14 @@ document.addEventListener("htmx:confirm", (event) => {
   if (isSendingForm()) event.preventDefault();
 });
 
-// A double click is one action.
+// A double click on a button is one action, even if the response has put something else under the pointer.
+let clickedButton;
 document.addEventListener("click", (event) => {
-  if (event.detail > 1 && event.target.closest("button") && isSendingForm()) event.preventDefault();
-});
+  if (event.detail === 1) clickedButton = event.target.closest("button");
+  if (event.detail < 2 || !clickedButton || clickedButton.isConnected && !isSendingForm()) return;
+  event.preventDefault();
+  event.stopPropagation();
+}, true);
 
 // While the button of a form is disabled, the browser ignores Enter without any event for the form.
 document.addEventListener("keydown", ({ isComposing, key, target }) => {
