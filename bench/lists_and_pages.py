@@ -115,6 +115,8 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
         _measure(run, f"{database}, API", api, {name: f"/api/v1/urls?{q}" for name, q in queries.items()}, limit)
     _measure_searches(run, database, api, count)
     _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)
+    older = {"two characters without a match, in 50,000 links": "/ui?q=福袋&older=yes"}
+    _measure(run, f"{database}, page", pages, older, _FAST_MS)
     download = {"clicks by link and day, 1,000 links": f"/ui/tags/{_LARGE_TAG}?csv=links"}
     _measure(run, f"{database}, download", pages, download, _SLOW_MS)
     _measure_views(run, database, api, pages, count)

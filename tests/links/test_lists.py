@@ -137,7 +137,7 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
     monkeypatch.setattr(sql_lists, "_FIRST_CHECKED", 4)
     monkeypatch.setattr(sql_lists, "_FULL_SORT_COST", 12)
     monkeypatch.setattr(sql_lists, "_NEWEST", 8)
-    monkeypatch.setattr(sql_lists, "_NEWEST_IF_COMMON", 5)
+    monkeypatch.setattr(sql_lists, "_SPARE_MATCHES", 1)
     monkeypatch.setattr(sqlite_search, "_MAX_DISORDER", 3)
     for (selection, is_match), sort in product(_FILTERS, SORTS):
         is_deleted = selection.state == "deleted"

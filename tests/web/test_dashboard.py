@@ -254,8 +254,7 @@ async def test_a_search_with_fewer_than_three_characters_finds_links(browser: ht
 async def test_the_list_says_that_a_short_search_skips_older_links(
     browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("urlshortener.links.sql_lists.MAX_SCANNED_LINKS", 2)
-    monkeypatch.setattr("urlshortener.web.dashboard.links.MAX_SCANNED_LINKS", 2)
+    monkeypatch.setattr("urlshortener.web.dashboard.list_view.SCANNED_LINKS", 2)
     for code in ("first", "second", "third"):
         clock.advance(seconds=1)
         await shorten(browser, "https://example.com/", code=code, title="福袋です")
@@ -266,6 +265,23 @@ async def test_the_list_says_that_a_short_search_skips_older_links(
     refused = await browser.post("/ui/change?q=福袋", data={"action": "delete", "all": "yes", "total": "2"})
     assert "at least 3 characters" in text_of(refused)
     assert len(await found(browser)) == 3
+
+
+@pytest.mark.parametrize("max_links", [2, 3])
+async def test_a_short_search_can_be_extended_to_older_links(
+    browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch, max_links: int
+) -> None:
+    monkeypatch.setattr("urlshortener.web.dashboard.list_view.SCANNED_LINKS", 1)
+    monkeypatch.setattr("urlshortener.web.dashboard.list_view._MAX_SCANNED_LINKS", max_links)
+    for code in ("first", "second", "third"):
+        clock.advance(seconds=1)
+        await shorten(browser, "https://example.com/", code=code, title="Q4")
+    assert 'href="/ui?q=Q4&amp;older=yes"' in (await browser.get("/ui?q=Q4")).text
+    assert await found(browser, q="Q4", older="yes") == ["third", "second", "first"][:max_links]
+    text = text_of(await browser.get("/ui?q=Q4&older=yes"))
+    assert ("were searched" in text) == (max_links == 2)
+    assert "Search older links too" not in text
+    assert "second" in (await browser.get("/ui/links.csv?q=Q4&older=yes")).text
 
 
 async def test_a_tag_in_the_list_leads_to_its_links(browser: httpx.AsyncClient) -> None:

@@ -67,7 +67,10 @@ def _is_among(row: ColumnElement[int], condition: ColumnElement[bool], scope: Se
         return _ROW.in_(matches)
     if scope.until is not None:
         matches = matches.where(row <= _last_row(scope.until))
-    (found,) = matches.order_by(row.desc()).limit(scope.newest).cte().c
+    newest = matches.order_by(row.desc()).limit(scope.newest)
+    if scope.allows_gaps:
+        return _ROW.in_(newest)
+    (found,) = newest.cte().c
     return and_(_ROW.in_(select(found)), _is_newer_than(select(func.min(found)).scalar_subquery()))
 
 

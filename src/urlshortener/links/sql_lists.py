@@ -24,7 +24,6 @@ from urlshortener.links.selection import (
     CREATED,
     DELETED,
     LAST_CLICK,
-    MAX_SCANNED_LINKS,
     LinkFilter,
     LinkPage,
     PageCursor,
@@ -34,7 +33,7 @@ from urlshortener.links.sql_selection import Conditions, FilterConditions, count
 
 _COLUMNS = columns_of(Link, links)
 _NEWEST = 2_000  # how many of the newest matches an index returns before all matches are searched
-_NEWEST_IF_COMMON = 200  # tried first if the sample has a match, because all returned links get sorted
+_SPARE_MATCHES = 175  # if the sample has a match, the index is first asked for only this many more than are needed
 # How many links may be checked for each link on a page. In the order of clicks, each check reads another disk page.
 _CHECKED_PER_LISTED = {CREATED: 400, CHANGED: 400, CLICKS: 200, LAST_CLICK: 200}
 _FIRST_CHECKED = 2_000
@@ -57,14 +56,15 @@ class SqlLinkLists:
         query = ListQuery(_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
         rows = await self._list(query)
         found = [Link(*row[:-1]) for row in rows[:limit]]
+        skips_older_links = conditions.selection.created_after != selection.created_after
         if len(rows) <= limit:
-            return LinkPage(found, None)
+            return LinkPage(found, None, skips_older_links)
         unique = found[-1].id if sort in (CREATED, CHANGED) else found[-1].code
-        return LinkPage(found, PageCursor(rows[limit - 1][-1], unique))
+        return LinkPage(found, PageCursor(rows[limit - 1][-1], unique), skips_older_links)
 
     async def _list(self, query: ListQuery) -> Rows:
         if query.filter.selection.short_text and query.sort in (CLICKS, LAST_CLICK):
-            # At most MAX_SCANNED_LINKS links can match. They are new, so they are rarely among the most clicked ones.
+            # Only the newest links can match, and they are rarely among the most clicked ones.
             return await self._read(sorting_statement(query, query.filter.all(), is_rare=True))
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
@@ -179,8 +179,10 @@ class SqlLinkLists:
             return conditions
         # Find the time first. With a subquery, the database could not tell that few links have to be checked.
         times = select(links.c.created_at).where(*replace(conditions, selection=selection.scope).rest())
-        oldest = await self._read(times.order_by(links.c.created_at.desc()).offset(MAX_SCANNED_LINKS - 1).limit(1))
-        return conditions.created_since(oldest[0][0]) if oldest else conditions
+        times = times.order_by(links.c.created_at.desc())
+        oldest = await self._read(times.offset(selection.scanned_links - 1).limit(2))
+        has_older_links = len(oldest) > 1
+        return conditions.created_since(oldest[0][0]) if has_older_links else conditions
 
     async def _count(self, conditions: Conditions, limit: int | None = None) -> int:
         ((count,),) = await self._read(count_statement(conditions, limit))
@@ -215,5 +217,5 @@ def _searches_of_newest_links(query: ListQuery, sample: FilterSample) -> Iterabl
         return (conditions.created_since(start).all() for start in sample.period_starts)
     if not conditions.can_search_newest:
         return []
-    counts = [_NEWEST_IF_COMMON] if sample.matching_share and limit < _NEWEST_IF_COMMON else []
-    return map(conditions.among_newest, [*counts, max(_NEWEST, 2 * limit)])
+    counts = [limit + _SPARE_MATCHES] if sample.matching_share else []
+    return map(partial(conditions.among_newest, allows_gaps=not query.is_sorted), [*counts, max(_NEWEST, 2 * limit)])

@@ -405,7 +405,7 @@ class SqlLinkRepository:
         self, limit: int, after: PageCursor | None = None, selection: LinkFilter = ALL, sort: str = CREATED
     ) -> LinkPage:
         page = await self._lists.page(limit, after, selection, sort)
-        return LinkPage(_safe(page.links), page.next)
+        return dataclasses.replace(page, links=_safe(page.links))
 
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
         return await self._lists.find_codes(selection, limit, sort)

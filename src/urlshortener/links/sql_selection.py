@@ -102,9 +102,12 @@ class FilterConditions:
         """Return conditions for all matches. For the terms in `checked`, no index is used."""
         return [*self._look_up(self.terms.difference(checked)), *map(self._check, sorted(checked))]
 
-    def among_newest(self, count: int) -> Conditions:
-        """Return conditions for the newest matches. The index returns about `count` links."""
-        return self._look_up(self.terms, count)
+    def among_newest(self, count: int, *, allows_gaps: bool) -> Conditions:
+        """Return conditions for the newest matches. The index returns about `count` links.
+
+        `allows_gaps` is faster, but may skip some of the newest matches. So it cannot be used for a sorted list.
+        """
+        return self._look_up(self.terms, count, allows_gaps=allows_gaps)
 
     def rest(self) -> Conditions:
         """Return the conditions for the rest of the filter: everything except its terms."""
@@ -129,14 +132,14 @@ class FilterConditions:
             links.c.id.in_(sample)
         )
 
-    def _look_up(self, terms: Collection[Term], newest: int | None = None) -> Conditions:
+    def _look_up(self, terms: Collection[Term], newest: int | None = None, *, allows_gaps: bool = False) -> Conditions:
         """Return the conditions of the filter, but only for these terms. They are looked up in an index."""
         if not terms:
             return self.rest()
         # With another index, PostgreSQL would compute the trigrams of each link, and SQLite would read too many links.
         rest = without_index(and_(*self.rest()))
         until = min(filter(None, (self.until, self.selection.created_before)), default=None)
-        scope = SearchScope(self.selection.created_after, until, newest)
+        scope = SearchScope(self.selection.created_after, until, newest, allows_gaps)
         has_tag = self.database.search.look_up_tag(self.selection.tag or "", scope) if self.terms == {"tag"} else None
         if has_tag is not None:
             return [has_tag, rest]
@@ -145,7 +148,7 @@ class FilterConditions:
         if "domain" not in terms:
             return [is_found, *checks]
         conditions = [or_(is_found, _HAS_EXPIRED_URL), *checks]
-        if newest is None:
+        if newest is None or allows_gaps:
             return conditions
         # Without a lower bound, older matches of `expired_url` would fill the page, and hide matches of the target.
         oldest = select(func.min(links.c.created_at)).where(is_found).correlate(None)

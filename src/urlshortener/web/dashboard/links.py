@@ -11,7 +11,7 @@ from starlette.responses import Response
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound, Unavailable
 from urlshortener.links.link import Change, Link
-from urlshortener.links.selection import ALL, MAX_SCANNED_LINKS, LinkFilter, LinkPage
+from urlshortener.links.selection import ALL, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
@@ -223,7 +223,7 @@ class LinkPages:
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
-            search_limit=MAX_SCANNED_LINKS if await self._is_search_incomplete(principal, view) else None,
+            search_limit=view.selection.scanned_links if page.skips_older_links else None,
             counts=counts,
             view=view,
             states=STATES,
@@ -248,12 +248,6 @@ class LinkPages:
             return await self._links.count(principal, view.selection, _MAX_TOTAL + 1)
         except Unavailable:
             return None
-
-    async def _is_search_incomplete(self, principal: Principal, view: ListView) -> bool:
-        """Whether older links were not searched, because the text is too short."""
-        if not view.short_text:
-            return False
-        return await self._links.count(principal, view.selection.scope, MAX_SCANNED_LINKS + 1) > MAX_SCANNED_LINKS
 
     async def _find_link(self, request: Request, principal: Principal, parameter: str) -> Link | None:
         code = request.query_params.get(parameter)

@@ -24,6 +24,7 @@ from urlshortener.links.selection import (
     EXPIRED,
     LAST_CLICK,
     MIN_SEARCH_LENGTH,
+    SCANNED_LINKS,
     SCHEDULED,
     LinkFilter,
     normalise_search,
@@ -33,6 +34,7 @@ from urlshortener.links.target_url import normalise_domain
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
 
+_MAX_SCANNED_LINKS = 50_000  # a search in a million links would keep all other searches waiting for seconds
 _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
@@ -68,6 +70,7 @@ class ListView:
     until: date | None = None  # only links created on or before this day
     sort: str = CREATED  # a key of SORTS
     period: str = ""  # a key of PERIODS
+    older: str = ""  # `yes` to look for a short text in older links too
     after: str = ""  # the cursor of the page
     zone: tzinfo = UTC  # of the reader; not a parameter
 
@@ -90,6 +93,7 @@ class ListView:
             _parse_day(query.get("until", "")),
             sort if sort in SORTS else CREATED,
             period if period in PERIODS else "",
+            "yes" if query.get("older") == "yes" else "",
             query.get("after", ""),
             zone,
         )
@@ -135,6 +139,7 @@ class ListView:
         return LinkFilter(
             text="" if self.short_text else self.q,
             short_text=self.short_text,
+            scanned_links=_MAX_SCANNED_LINKS if self.short_text and self.older else SCANNED_LINKS,
             by_words=self._is_by_words,
             tag=self.tag or None,
             domain=self.domain or None,
