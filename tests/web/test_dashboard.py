@@ -93,7 +93,9 @@ async def test_a_form_without_a_session_is_not_redirected(visitor: httpx.AsyncCl
 
 async def test_an_error_uses_the_labels_of_both_times(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
-    page = await save(browser, "cat", starts_at="2031-01-01T00:00", expires_at="2030-01-01T00:00")
+    page = await save(
+        browser, "cat", starts_at="2031-01-01", starts_at_time="00:00", expires_at="2030-01-01", expires_at_time="00:00"
+    )
     assert "The start must be before the end." in text_of(page)
 
 
@@ -302,8 +304,8 @@ async def test_links_are_filtered_by_their_state(browser: httpx.AsyncClient, clo
     for code in ("active", "disabled", "expired", "scheduled"):
         await shorten(browser, "https://example.com/", code=code)
     await save(browser, "disabled", enabled="")
-    await save(browser, "expired", expires_at="2026-11-24T00:00")
-    await save(browser, "scheduled", starts_at="2026-12-24T00:00")
+    await save(browser, "expired", expires_at="2026-11-24", expires_at_time="00:00")
+    await save(browser, "scheduled", starts_at="2026-12-24", starts_at_time="00:00")
     clock.advance(days=2)
     for state in ("active", "disabled", "expired", "scheduled"):
         assert await found(browser, state=state) == [state]
@@ -455,14 +457,56 @@ async def test_settings_can_be_changed(browser: httpx.AsyncClient, links: Links)
     await shorten(browser, "https://example.com/", code="cat")
     browser.cookies.set("timezone", "Europe/Berlin")
     response = await save(
-        browser, "cat", url="https://other.example/", title="New", expires_at="2030-06-01T12:00", enabled=""
+        browser,
+        "cat",
+        url="https://other.example/",
+        title="New",
+        expires_at="2030-06-01",
+        expires_at_time="12:00",
+        enabled="",
     )
     assert response.headers["Location"] == "/ui/links/cat?period=today&saved=1#saved"
     link = await links.resolver.find("cat")
     assert link is not None
     assert (link.target, link.title, link.enabled) == ("https://other.example/", "New", False)
     assert link.expires_at == datetime(2030, 6, 1, 10, 0, tzinfo=UTC)
-    assert (await settings_form(browser, "cat"))["expires_at"] == "2030-06-01T12:00"
+    assert (await settings_form(browser, "cat"))["expires_at_time"] == "12:00"
+
+
+async def test_dates_without_a_time_include_the_whole_day(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    browser.cookies.set("timezone", "Europe/Berlin")
+    typed = {"starts_at": "2030-03-31", "starts_at_time": "", "expires_at": "2030-03-31", "expires_at_time": ""}
+    await save(browser, "cat", **typed)
+    link = await links.service.get(ADMIN, "cat")
+    assert link.starts_at == datetime(2030, 3, 30, 23, tzinfo=UTC)
+    assert link.expires_at == datetime(2030, 3, 31, 22, tzinfo=UTC)  # summer time begins on this day
+    assert (await settings_form(browser, "cat")).items() >= typed.items()
+
+
+@pytest.mark.parametrize(
+    ("typed", "end"),
+    [
+        ({"expires_at": "2030-06-05"}, datetime(2030, 6, 5, 12, tzinfo=UTC)),
+        ({"expires_at_time": "18:30"}, datetime(2030, 6, 1, 18, 30, tzinfo=UTC)),
+        ({"expires_at_time": ""}, datetime(2030, 6, 2, tzinfo=UTC)),
+        ({"expires_at": ""}, None),
+    ],
+)
+async def test_the_date_and_the_time_of_the_end_can_be_changed_separately(
+    browser: httpx.AsyncClient, links: Links, typed: dict[str, str], end: datetime | None
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", expires_at="2030-06-01", expires_at_time="12:00")
+    await save(browser, "cat", **typed)
+    assert (await links.service.get(ADMIN, "cat")).expires_at == end
+
+
+async def test_a_time_without_a_date_is_an_error(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    page = await save(browser, "cat", expires_at_time="12:00")
+    assert "The end needs a valid date." in text_of(page)
+    assert _Inputs(page.text).fields["expires_at_time"] == "12:00"
 
 
 async def test_all_options_of_a_link_can_be_changed(browser: httpx.AsyncClient, links: Links) -> None:
@@ -494,7 +538,7 @@ async def test_all_options_of_a_link_can_be_changed(browser: httpx.AsyncClient, 
         ("url", "no address", "The URL must start with"),
         ("tags", "x" * 65, "A tag must have 1 to 64 characters"),
         ("note", "x" * 4097, "The note must have at most 4,096 characters"),
-        ("starts_at", "tomorrow", "The start must be a date and time."),
+        ("starts_at", "tomorrow", "The start needs a valid date."),
         ("expires_at", "2001-01-01T00:00", "The end must be in the future."),
         ("expired_url", "http://s.example/cat", "The URL leads to this URL shortener itself."),
     ],
@@ -523,7 +567,9 @@ async def test_saving_without_a_change_changes_nothing(browser: httpx.AsyncClien
 async def test_saving_an_outdated_form_changes_only_the_edited_fields(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     earlier = await settings_form(browser, "cat")
-    await save(browser, "cat", url="https://other.example/", expires_at="2030-06-01T12:00", enabled="")
+    await save(
+        browser, "cat", url="https://other.example/", expires_at="2030-06-01", expires_at_time="12:00", enabled=""
+    )
     browser.cookies.set("timezone", "America/New_York")
     await browser.post("/ui/links/cat", data={**earlier, "title": "New"})
     link = await links.resolver.find("cat")

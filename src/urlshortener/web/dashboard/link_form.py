@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Collection, Mapping
-from datetime import datetime, tzinfo
+from datetime import datetime, time, timedelta, tzinfo
 from typing import Any
 
 from urlshortener.analytics.time_series import parse_zone
@@ -95,8 +95,8 @@ def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:
         "tags": ", ".join(link.tags),
         "note": link.note or "",
         "enabled": "on" if link.enabled else "",
-        "starts_at": _format_time(link.starts_at, zone),
-        "expires_at": _format_time(link.expires_at, zone),
+        **_time_fields("starts_at", link.starts_at, zone),
+        **_time_fields("expires_at", link.expires_at, zone),
         "expired_url": link.expired_url or "",
         "forward_query": link.forward_query,
         "forward_path": "on" if link.forward_path else "",
@@ -106,27 +106,20 @@ def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:
 
 def read_changes(form: Mapping[str, str]) -> Change:
     """Return what was changed in the form for a link. Raises InvalidRequest."""
-
-    def read_time(field: str) -> Callable[[str], datetime | None]:
-        return lambda text: _parse_time(text, form.get("zone", "UTC"), field)
-
     readers: dict[str, Callable[[str], Any]] = {
         "url": with_scheme,
         "title": str,
         "tags": split_tags,
         "note": lambda text: text.replace("\r\n", "\n"),
         "enabled": bool,
-        "starts_at": read_time("starts_at"),
-        "expires_at": read_time("expires_at"),
         "expired_url": lambda text: with_scheme(text) or None,
         "forward_query": str,
         "forward_path": bool,
     }
-    values = {
-        name: read(text)
-        for name, read in readers.items()
-        if (text := form.get(name, "")) != form.get(f"shown_{name}", "")
-    }
+    values = {name: read(form.get(name, "")) for name, read in readers.items() if _is_edited(form, name)}
+    for name in ("starts_at", "expires_at"):
+        if _is_edited(form, name) or _is_edited(form, f"{name}_time"):
+            values[name] = _read_time(form, name)
     return Change(target=values.pop("url", UNCHANGED), **values)
 
 
@@ -161,14 +154,28 @@ def with_scheme(text: str) -> str:
     return f"https://{url}" if _BEGINS_WITH_HOST.match(url) else url
 
 
-def _format_time(at: datetime | None, zone: tzinfo) -> str:
-    return at.astimezone(zone).strftime("%Y-%m-%dT%H:%M") if at else ""
+def _is_edited(form: Mapping[str, str], name: str) -> bool:
+    return form.get(name, "") != form.get(f"shown_{name}", "")
 
 
-def _parse_time(text: str, zone: str, field: str) -> datetime | None:
-    if not text:
+def _time_fields(name: str, at: datetime | None, zone: tzinfo) -> dict[str, str]:
+    """Return the fields for a date and a time of day. An end at midnight appears as its last day, without a time."""
+    if at is None:
+        return {name: "", f"{name}_time": ""}
+    local = at.astimezone(zone)
+    if local.time() != time():
+        return {name: local.date().isoformat(), f"{name}_time": f"{local:%H:%M}"}
+    day = local.date() - timedelta(days=1) if name == "expires_at" else local.date()
+    return {name: day.isoformat(), f"{name}_time": ""}
+
+
+def _read_time(form: Mapping[str, str], name: str) -> datetime | None:
+    """Read the fields of `_time_fields`. Without a time of day, the whole day is included. Raises InvalidRequest."""
+    day, time_of_day = form.get(name, ""), form.get(f"{name}_time", "")
+    has_new_time = time_of_day and _is_edited(form, f"{name}_time")
+    if not day and not has_new_time:  # clearing the date is enough to remove a start or an end
         return None
     try:
-        return datetime.fromisoformat(text).replace(tzinfo=parse_zone(zone))
+        return parse_time(f"{day} {time_of_day}", parse_zone(form.get("zone", "UTC")), is_end=name == "expires_at")
     except ValueError:
-        raise InvalidBody(Message("%(field)s must be a date and time.", field=field), field) from None
+        raise InvalidBody(Message("%(field)s needs a valid date.", field=name), name) from None
