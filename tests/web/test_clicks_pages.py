@@ -149,6 +149,34 @@ async def test_the_list_of_tags_loads_the_clicks_of_a_period(
     assert ">at least " in (await campaign.get(html.unescape(urls[1]))).text
 
 
+async def download_tags(browser: httpx.AsyncClient, query: str) -> list[str]:
+    """Return the lines of the file that the list of tags offers."""
+    file = await browser.get(follow(await browser.get(f"/ui/tags?{query}"), "Download[a-z ]* CSV"))
+    return file.content.decode("utf-8-sig").splitlines()
+
+
+@pytest.mark.parametrize(
+    ("query", "lines"),
+    [
+        ("", ["tag,links,clicks", "pets,1,0", "spring sale,2,0"]),  # no totals are saved yet
+        ("period=7d&sort=clicks", ["tag,links,clicks,period_before", "spring sale,2,21,6", "pets,1,14,4"]),
+        ("from=2026-11-20&to=2026-11-22&start=s", ["tag,links,clicks,period_before", "spring sale,2,9,9"]),
+    ],
+)
+async def test_the_list_of_tags_can_be_downloaded(campaign: httpx.AsyncClient, query: str, lines: list[str]) -> None:
+    assert await download_tags(campaign, query) == lines
+
+
+@pytest.mark.parametrize("query", ["", "period=7d"])
+async def test_the_download_of_tags_marks_incomplete_numbers(
+    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, query: str
+) -> None:
+    monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
+    monkeypatch.setattr(sql_tags, "_MAX_LINKS_PER_TAG", 1)
+    heading, pets, sale = [line.rpartition(",")[2] for line in await download_tags(campaign, query)]
+    assert heading == "note" and sale and not pets
+
+
 @pytest.mark.parametrize("query", ["from=2026-03-01&to=2026-03-05", "period=12m"])
 async def test_the_list_of_tags_shows_30_days_instead_of_older_ones(campaign: httpx.AsyncClient, query: str) -> None:
     all_links = await campaign.get(f"/ui/clicks?{query}")
@@ -156,14 +184,14 @@ async def test_the_list_of_tags_shows_30_days_instead_of_older_ones(campaign: ht
     assert "Oct 25, 2026 – Nov 23, 2026" in text_of(tags)
 
 
-@pytest.mark.parametrize("query", ["total=1", "csv=links"])
+@pytest.mark.parametrize("query", ["/pets?total=1", "/pets?csv=links", "?period=7d&csv=tags"])
 async def test_totals_and_downloads_have_a_time_limit(
     campaign: httpx.AsyncClient, stats: SqliteAnalytics, monkeypatch: pytest.MonkeyPatch, query: str
 ) -> None:
     monkeypatch.setattr(clicks, "_MAX_SECONDS", 0.01)
     monkeypatch.setattr(group_pages, "_MAX_DOWNLOAD_SECONDS", 0.01)
     monkeypatch.setattr(stats, "records_by_day", lambda *_: asyncio.Event().wait())
-    assert (await campaign.get(f"/ui/tags/pets?{query}")).status_code == 503
+    assert (await campaign.get(f"/ui/tags{query}")).status_code == 503
 
 
 async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.AsyncClient) -> None:

@@ -398,9 +398,10 @@ async def time_limit(seconds: float) -> AsyncIterator[None]:
         raise Unavailable(Message("Adding up these clicks took too long. A shorter period may help.")) from None
 
 
-def csv_download(table: str, name_parts: Sequence[str], period: Period) -> Response:
+def csv_download(table: str, name_parts: Sequence[str], period: Period | None) -> Response:
     """Send a table as a file. Its name consists of `name_parts` and the dates of the period."""
-    name = f"{'_'.join(map(_safe_name, name_parts))}_{period.start}_{period.end - _DAY}.csv"
+    dates = f"_{period.start}_{period.end - _DAY}" if period else ""
+    name = f"{'_'.join(map(_safe_name, name_parts))}{dates}.csv"
     headers = {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
     return Response(_BYTE_ORDER_MARK + table, headers=headers, media_type="text/csv")
 

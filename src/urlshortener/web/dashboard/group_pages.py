@@ -1,8 +1,10 @@
 """The pages with the clicks on all links and on the links with a tag, and the list of tags."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -10,12 +12,14 @@ from starlette.responses import Response
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.service import AnalyticsService
+from urlshortener.errors import NotFound
 from urlshortener.links.link import Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag
+from urlshortener.links.tags import MAX_TAG_LENGTH, TagSummary, normalise_tag
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
+from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import ALL_CLICKS, TAGS
 from urlshortener.web.dashboard.clicks import (
     PERIODS,
@@ -43,7 +47,7 @@ class GroupPages:
         self._links = links
         self._analytics = analytics
         self._clicks = clicks
-        self._download_lock = asyncio.Lock()  # each download by link reads the records of up to 1,000 links
+        self._download_lock = asyncio.Lock()  # each download reads the records of many links
 
     async def show_all(self, request: Request, principal: Principal) -> Response:
         """Show the clicks on all links."""
@@ -53,13 +57,15 @@ class GroupPages:
         """Show the tags by name, beginning at the query parameter `start`.
 
         With a period in the URL, the browser then loads the clicks of one tag at a time. Adding them all up at once
-        could take seconds.
+        could take seconds. With the parameter `csv`, send the tags of the page as a file.
         """
         first = request.query_params.get("start", "").strip()[:MAX_TAG_LENGTH]
         view = replace(self._view_of_tags(request), start=first, is_sorted=request.query_params.get("sort") == "clicks")
         period = self._clicks.periods(view, is_group=True)[0] if view.period_parameters else None
         tags = await self._links.tag_summaries(principal, first, _TAGS_ON_A_PAGE + 1)
         shown = list(tags[:_TAGS_ON_A_PAGE])
+        if "csv" in request.query_params:
+            return csv_download(await self._tags_as_csv(view, shown), ["tags"], period)
         if view.is_sorted:  # with a period, the browser sorts them again
             shown.sort(key=lambda tag: -1 if tag.clicks is None else tag.clicks, reverse=True)
         return await render(
@@ -72,6 +78,26 @@ class GroupPages:
             periods={"": Message("In total"), **self._clicks.group_periods()},
             days=self._clicks.available_days(is_group=True),
         )
+
+    async def _tags_as_csv(self, view: View, tags: Sequence[TagSummary]) -> str:
+        rows = []
+        async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
+            for tag in tags:
+                with suppress(NotFound):  # the tag has lost its last link meanwhile
+                    rows.append(await self._row_of_tag(view, tag))
+        if view.is_sorted:
+            rows.sort(key=lambda row: row["clicks"] or 0, reverse=True)
+        return to_csv({"items": rows}, ["tag", "links", "clicks"])
+
+    async def _row_of_tag(self, view: View, tag: TagSummary) -> Mapping[str, Any]:
+        """Return the cells of a tag. The row has a note if its numbers are missing or incomplete."""
+        if not view.period_parameters:
+            row = {"tag": tag.name, "links": tag.links, "clicks": tag.clicks}
+            return row if tag.clicks is not None else {**row, "note": "Choose a period to get these numbers."}
+        group = await self._analytics.find_group(tag.name)
+        total = await self._clicks.read_total(view, group)
+        row = {"tag": tag.name, "links": len(group.codes), "clicks": total.clicks, "period_before": total.previous}
+        return {**row, "note": "Only the most clicked links are included."} if group.is_capped else row
 
     def _view_of_tags(self, request: Request) -> View:
         """The page of all links can show older days than a tag. Replace such a period with the longest possible one."""
