@@ -3,6 +3,7 @@
 import importlib
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from bench.harness.charts import Chart, draw
@@ -39,12 +40,17 @@ def keep(results: Results, order: Sequence[str]) -> None:
 def merge(before: Results, now: Results, order: Sequence[str]) -> Results:
     """Replace the previous results of the same benchmarks, and drop benchmarks that no longer exist.
 
-    Previous results from other hardware are all dropped.
+    Previous results from other hardware are kept, with a description of that hardware.
     """
-    if any(before.machine.get(name) != now.machine.get(name) for name in ("processor", "cores", "memory")):
-        return now
-    answers = {answer.benchmark: answer for answer in (*before.answers, *now.answers)}
+    earlier = before.answers
+    if _hardware(before) != _hardware(now):
+        earlier = [replace(answer, hardware=answer.hardware or _hardware(before)) for answer in earlier]
+    answers = {answer.benchmark: answer for answer in (*earlier, *now.answers)}
     return Results(now.machine, now.effort, now.started, [answers[name] for name in order if name in answers])
+
+
+def _hardware(results: Results) -> str:
+    return "; ".join(f"{name}: {results.machine.get(name)}" for name in ("processor", "cores", "memory"))
 
 
 def write() -> None:
@@ -100,6 +106,8 @@ def _section(answer: Answer) -> str:
         f"`{answer.command}` · {answer.date} · {answer.seconds:.0f} s · nginx {84_000 * scale:,.0f}/s",
         "",
     ]
+    if answer.hardware:
+        lines += [f"Measured on another machine ({answer.hardware}).", ""]
     if answer.failure:
         return "\n".join([*lines, "The measurement failed, so there are no figures.", ""])
     lines += ["| | median | range | ratio | goal | |", "|---|---|---|---|---|---|", rows, ""]

@@ -74,6 +74,7 @@ class Answer:
     checks: list[str] = field(default_factory=list)  # the correctness checks that passed
     failure: str = ""
     date: str = field(default_factory=lambda: datetime.now(UTC).date().isoformat())
+    hardware: str = ""  # set if this result is from an earlier run on another machine
 
 
 @dataclass(slots=True)

@@ -66,6 +66,17 @@ def test_new_results_replace_old_ones_and_are_in_the_order_of_the_benchmarks() -
     ]
 
 
+def test_results_from_other_hardware_are_kept_with_its_description() -> None:
+    processors = {"creates": "Xeon", "bulk": "EPYC", "redirects": "Graviton"}
+    kept = Results({}, "usual", "")
+    for name, processor in processors.items():
+        now = Results({"processor": processor}, "usual", "", [Answer(name, name, "")])
+        kept = page.merge(kept, now, list(processors))
+    head, creates, bulk, redirects = page.as_page(kept).split("\n## ")
+    assert "Graviton" in head and "Xeon" in creates and "EPYC" in bulk
+    assert "another machine" not in redirects
+
+
 def test_percentiles_include_only_the_values_between_two_scrapes() -> None:
     name = "event_loop_delay_seconds"
     before = {f'{name}_bucket{{le="{bound}"}}': 5.0 for bound in ("0.01", "0.02", "+Inf")}
