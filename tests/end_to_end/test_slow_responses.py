@@ -202,6 +202,18 @@ def test_the_arrow_key_leaves_the_search_only_for_its_results(chromium: Browser,
         expect(page.get_by_role("link", name=code, exact=True)).to_be_focused()
 
 
+def test_the_arrow_key_works_after_the_same_text_is_pasted_again(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        for _ in range(2):
+            page.locator("#announcement").evaluate("element => element.replaceChildren()")
+            page.get_by_label("Search").fill(code)
+            expect(page.locator("#announcement")).to_have_text("1 link")
+        page.keyboard.press("ArrowDown")
+        expect(page.get_by_role("link", name=code, exact=True)).to_be_focused()
+
+
 def test_keys_are_not_shortcuts_right_after_their_field_has_disappeared(chromium: Browser, system: System) -> None:
     code, other = create_link(system), create_link(system)
     with new_page(chromium) as page:
