@@ -202,9 +202,18 @@ async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.As
     )
 
 
-async def test_the_line_of_the_previous_period_ends_at_the_last_complete_bar(campaign: httpx.AsyncClient) -> None:
+async def test_the_graph_marks_the_hour_that_has_not_ended(campaign: httpx.AsyncClient) -> None:
+    today = await campaign.get("/ui/clicks?period=today")  # it is 10:00
+    assert re.search(r'class="current" d="M9.5 [\d.]+L10.5 [\d.]+"', today.text)
+    assert "Not complete yet" in today.text
+    ended = await campaign.get("/ui/clicks?from=2026-11-20&to=2026-11-22")
+    assert 'class="current"' not in ended.text and "Not complete yet" not in ended.text
+
+
+@pytest.mark.parametrize("name", ["complete", "previous"])
+async def test_solid_lines_end_at_the_last_complete_point(campaign: httpx.AsyncClient, name: str) -> None:
     async def points(query: str) -> int:
-        [line] = re.findall('class="previous" d="([^"]+)"', (await campaign.get(f"/ui/clicks?{query}")).text)
+        [line] = re.findall(f'class="{name}" d="([^"]+)"', (await campaign.get(f"/ui/clicks?{query}")).text)
         return len(line.split("L"))
 
     assert await points("from=2026-11-20&to=2026-11-22") == 3

@@ -63,7 +63,7 @@ def _format(name: str, value: Any, zone: tzinfo) -> str:
 
 
 def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None, zone: tzinfo) -> Mapping[str, int]:
-    """Return the target changes in the period of a graph. Each formatted time maps to the index of its bar."""
+    """Return the target changes in the period of a graph. Each formatted time maps to the index of its point."""
     if clicks is None or not clicks.graph.buckets:
         return {}
     starts = [at for at, _ in clicks.graph.buckets]

@@ -1,4 +1,4 @@
-"""Draws bar charts as SVG."""
+"""Draws bar charts and line charts as SVG."""
 
 import math
 from collections.abc import Mapping, Sequence
@@ -26,23 +26,35 @@ def bars(counts: Sequence[int], highest: int) -> str:
     parts = []
     for position, count in enumerate(counts):
         if count:
-            height = max(_MIN_HEIGHT, round(HEIGHT * count / highest, 1))
+            height = _height(count, highest)
             parts.append(f"M{position + _GAP / 2:g} {HEIGHT}v-{height:g}h{1 - _GAP:g}v{height:g}z")
     return "".join(parts)
 
 
-def line(counts: Sequence[int], highest: int) -> str:
-    """Like `bars`, but draw a line through the middle of their tops. It is empty if all counts are 0."""
-    if not any(counts):
-        return ""
-    heights = (round(HEIGHT - HEIGHT * count / highest, 1) for count in counts)
-    return "M" + "L".join(f"{position + 0.5} {height:g}" for position, height in enumerate(heights))
+def line(counts: Sequence[int], highest: int, start: int = 0) -> str:
+    """Like `bars`, but draw a line through the middle of their tops. It begins at the position `start`."""
+    points = [f"{position + 0.5} {HEIGHT - _height(count, highest):g}" for position, count in enumerate(counts)]
+    return "M" + "L".join(points[start:]) if points[start:] else ""
+
+
+def area(counts: Sequence[int], highest: int) -> str:
+    """Like `line`, but draw the area below the line."""
+    return f"{line(counts, highest)}V{HEIGHT}H0.5z" if counts else ""
+
+
+def last_point(counts: Sequence[int], highest: int) -> str:
+    """Like `line`, but draw only its end. With round line caps, this is a dot."""
+    return f"{line(counts, highest, len(counts) - 1)}h0" if counts else ""
 
 
 def label_positions(count: int) -> Mapping[int, float]:
-    """Choose evenly spaced bars to label. Map their positions to their middles, in percent of the chart's width.
+    """Choose evenly spaced points to label. Map their positions to a percentage of the chart's width.
 
-    If bars are narrow, those at the edges are not chosen, because their labels would not fit.
+    If points are close together, those at the edges are not chosen, because their labels would not fit.
     """
     step = math.ceil(count / _MAX_LABELS)
-    return {bar: round(100 * (bar + 0.5) / count, 1) for bar in range(step // 2, count - (step - 1) // 2, step)}
+    return {point: round(100 * (point + 0.5) / count, 1) for point in range(step // 2, count - (step - 1) // 2, step)}
+
+
+def _height(count: int, highest: int) -> float:
+    return max(_MIN_HEIGHT, round(HEIGHT * count / highest, 1)) if count else 0

@@ -32,7 +32,7 @@ _DAY = timedelta(days=1)
 _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
 _MAX_VALUE_LENGTH = 64
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
-_MAX_BARS = 100
+_MAX_POINTS = 100
 _MAX_SECONDS = 3.0  # after this time, the page is shown without numbers, and loads them later
 _TOO_OLD = Message("Clicks from this period can no longer be filtered. Choose later dates.")
 TOP_LINKS = 10
@@ -163,8 +163,8 @@ class Clicks:
         return _format_change(self.total, self.previous_total)
 
     @property
-    def bar_length(self) -> str:
-        """What a bar of the graph stands for: `hour`, `day` or `month`."""
+    def graph_interval(self) -> str:
+        """What a point of the graph stands for: `hour`, `day` or `month`."""
         return self.interval if self.graph is self.series else "month"
 
     @property
@@ -185,17 +185,24 @@ class Clicks:
         return chart.round_up(max(*(count for _, count in self.graph.buckets), *(self.graph.previous or [0]), 0))
 
     @property
-    def bars(self) -> str:
-        return chart.bars([count for _, count in self.graph.buckets[: self._complete_bars]], self.scale)
+    def paths(self) -> Mapping[str, str]:
+        """The SVG paths of the graph by CSS class, from back to front.
+
+        `current` leads to the hour, day or month that has not ended yet. `previous` stops before it.
+        """
+        complete, scale = self._complete_points, self.scale
+        counts = [count for _, count in self.graph.buckets[: complete + 1]]
+        previous = (self.graph.previous or [])[:complete]
+        return {
+            "area": chart.area(counts, scale),
+            "previous": chart.line(previous, scale) if self.previous_total else "",
+            "complete": chart.line(counts[:complete], scale),
+            "current": "" if self.has_ended else chart.line(counts, scale, start=max(0, complete - 1)),
+            "dot": "" if self.has_ended else chart.last_point(counts, scale),
+        }
 
     @property
-    def current_bar(self) -> str:
-        """The bar of the hour, day or month that has not ended yet."""
-        counts = [count for _, count in self.graph.buckets[self._complete_bars :]]
-        return chart.bars([0] * self._complete_bars + counts, self.scale)
-
-    @property
-    def _complete_bars(self) -> int:
+    def _complete_points(self) -> int:
         if self.has_ended:
             return len(self.graph.buckets)
         return sum(start <= self.read_at for start, _ in self.graph.buckets[1:])
@@ -205,19 +212,14 @@ class Clicks:
         return chart.label_positions(len(self.graph.buckets))
 
     @property
-    def previous_line(self) -> str:
-        """The line for the previous period. It ends at the last complete bar, because it would drop after that."""
-        return chart.line((self.graph.previous or [])[: self._complete_bars], self.scale)
-
-    @property
     def _time_format(self) -> str:
-        if self.bar_length == "day":
+        if self.graph_interval == "day":
             return DAY_AND_MONTH if self.period.start.year == self.last_day.year else _DAY_AND_YEAR_PATTERN
-        return "HH:mm" if self.bar_length == "hour" else _MONTH_PATTERN
+        return "HH:mm" if self.graph_interval == "hour" else _MONTH_PATTERN
 
     def label(self, at: datetime, reader_zone: tzinfo) -> str:
         """Format a time for the graph. Hours are in the reader's time zone, and days in the one of the service."""
-        return local_time(at, reader_zone if self.bar_length == "hour" else self.zone, self._time_format)
+        return local_time(at, reader_zone if self.graph_interval == "hour" else self.zone, self._time_format)
 
     def format_start_of_day(self, reader_zone: tzinfo) -> str:
         """Return when a day begins in the reader's time zone, such as `09:00`. Empty if that is midnight."""
@@ -303,7 +305,7 @@ class ClicksReader:
             before,
             series,
             interval,
-            _by_month(series, self._analytics.zone) if len(series.buckets) > _MAX_BARS else series,
+            _by_month(series, self._analytics.zone) if len(series.buckets) > _MAX_POINTS else series,
             self._analytics.zone,
             breakdown,
             top_links,

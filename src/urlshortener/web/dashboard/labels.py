@@ -2,6 +2,7 @@
 
 import re
 import unicodedata
+from collections.abc import Collection
 from urllib.parse import unquote
 
 from urlshortener.analytics.locations import UNKNOWN
@@ -49,13 +50,16 @@ def readable_url(url: str) -> str:
     return _ENCODED_CHARACTER.sub(_decode_character, url)
 
 
-def short_target(url: str) -> str:
-    """Return a target for a list. If its query has only UTM parameters, show their values without their names."""
+def short_target(url: str, shown_tags: Collection[str]) -> str:
+    """Return a target for a list. If its query has only UTM parameters, show their values without their names.
+
+    Values that are already shown as tags are left out.
+    """
     url = _USUAL_PREFIX.sub("", url)
     address, _, query = url.partition("?")
     if _CAMPAIGN_QUERY.fullmatch(query):
         values = (part.partition("=")[2].replace("%20", " ") for part in query.split("&"))
-        return readable_url(" · ".join((address, *values)))
+        return readable_url(" · ".join((address, *(value for value in values if value not in shown_tags))))
     return readable_url(url)
 
 

@@ -370,8 +370,8 @@ document.addEventListener("htmx:afterSwap", (event) => {
   if (event.target.id === "clicks") for (const id of openDetails) document.getElementById(id)?.setAttribute("open", "");
 });
 
-// Show the numbers of the bar under the pointer. They are in the table below the graph.
-function showBar(graph, x) {
+// Show the numbers of the point that is nearest to the pointer. They are in the table below the graph.
+function showPoint(graph, x) {
   const { left, width } = graph.getBoundingClientRect();
   const rows = document.querySelectorAll("#numbers tbody tr");
   const position = Math.min(rows.length - 1, Math.max(0, Math.floor((x - left) / width * rows.length)));
@@ -380,7 +380,7 @@ function showBar(graph, x) {
   const reading = graph.querySelector(".reading");
   reading.textContent = [time.textContent, ...counts.map((each, n) => `${names[n + 1].textContent}: ${each.textContent}`)].join("\n");
   reading.hidden = false;
-  const isLeft = position < rows.length / 2; // then the text is to the right of the bar
+  const isLeft = position < rows.length / 2; // then the text is to the right of the point
   reading.style.left = isLeft ? `${(position + 1) / rows.length * 100}%` : "auto";
   reading.style.right = isLeft ? "auto" : `${(1 - position / rows.length) * 100}%`;
   const pointed = graph.querySelector(".pointed");
@@ -388,7 +388,7 @@ function showBar(graph, x) {
   pointed.setAttribute("width", 1);
 }
 
-function hideBar() {
+function hidePoint() {
   const reading = document.querySelector(".reading:not([hidden])");
   if (!reading) return;
   reading.hidden = true;
@@ -398,7 +398,7 @@ function hideBar() {
 for (const name of ["pointermove", "pointerdown"]) {
   document.addEventListener(name, (event) => {
     const graph = event.target.closest?.(".graph");
-    if (graph) showBar(graph, event.clientX); else hideBar();
+    if (graph) showPoint(graph, event.clientX); else hidePoint();
   });
 }
 
