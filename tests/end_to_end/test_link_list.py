@@ -299,7 +299,7 @@ def test_selected_links_are_downloaded(chromium: Browser, system: System) -> Non
         rows = open_list(page, system, 2)
         rows.first.get_by_role("checkbox").check()
         with page.expect_download() as download:
-            page.get_by_role("button", name="Download as CSV").click()
+            page.get_by_role("button", name="Export").click()
         with download.value.path().open(encoding="utf-8-sig") as file:
             assert len(list(csv.DictReader(file))) == 1
         expect(rows.first.get_by_role("checkbox")).to_be_checked()
@@ -424,3 +424,16 @@ def test_the_heading_gets_the_focus_after_a_link_is_disabled(chromium: Browser, 
         expect(page.get_by_role("heading", level=1)).to_be_focused()
         page.get_by_role("button", name="Disable").press("Enter")
         expect(page.get_by_role("heading", level=1, name="disabled")).to_be_focused()
+
+
+def test_the_keyboard_returns_to_the_same_row_after_an_action(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 3)
+        for key in ("Escape", *"jjjxd"):
+            page.keyboard.press(key)
+        expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
+        page.keyboard.press("j")
+        expect(rows.nth(2).get_by_role("link").first).to_be_focused()
+        for key in ("/", "ArrowDown"):
+            page.keyboard.press(key)
+        expect(rows.first.get_by_role("link").first).to_be_focused()

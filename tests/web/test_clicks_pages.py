@@ -180,7 +180,7 @@ async def test_the_download_of_tags_marks_incomplete_numbers(
 @pytest.mark.parametrize("query", ["from=2026-03-01&to=2026-03-05", "period=12m"])
 async def test_the_list_of_tags_shows_30_days_instead_of_older_ones(campaign: httpx.AsyncClient, query: str) -> None:
     all_links = await campaign.get(f"/ui/clicks?{query}")
-    tags = await campaign.get(follow(all_links, "Compare campaigns and other tags"))
+    tags = await campaign.get(follow(all_links, "Compare campaigns, channels and other tags"))
     assert "Oct 25, 2026 – Nov 23, 2026" in text_of(tags)
 
 

@@ -9,7 +9,7 @@ from urlshortener.links.history import LinkChange
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.clicks import Clicks
 from urlshortener.web.dashboard.link_form import FORWARD_QUERY_LABELS
-from urlshortener.web.translation import local_time, translate
+from urlshortener.web.translation import local_end, local_time, translate
 
 _MAX_LENGTH = 200  # of a value
 _NAMES = {
@@ -53,7 +53,9 @@ def _describe_field(name: str, before: Any, after: Any, zone: tzinfo) -> str:
 def _format(name: str, value: Any, zone: tzinfo) -> str:
     if not value:
         return ""
-    if name in ("starts_at", "expires_at"):
+    if name == "expires_at":
+        return local_end(datetime.fromisoformat(value), zone)
+    if name == "starts_at":
         return local_time(datetime.fromisoformat(value), zone)
     if name == "forward_query":
         value = translate(FORWARD_QUERY_LABELS[value])

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from datetime import datetime, time, timedelta, tzinfo
 from typing import Any
+from urllib.parse import parse_qsl
 
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
@@ -26,38 +27,40 @@ _LABELS = {
     "starts_at": Message("The start"),
     "expires_at": Message("The end"),
 }
+_TAG_BOXES = {"campaign_tag": "utm_campaign", "source_tag": "utm_source"}  # each turns a parameter into a tag
 
 FORWARD_QUERY_LABELS = {
     IF_NONE: Message("Pass on if the page has none"),
     MERGE: Message("Always pass on"),
     NEVER: Message("Never pass on"),
 }
-NEW_LINK_FIELDS = ("url", "code", "title", "tags", "note", "reuse", "campaign_tag", *PARAMETERS)
+NEW_LINK_FIELDS = ("url", "code", "title", "tags", "note", "expires_at", "reuse", *_TAG_BOXES, *PARAMETERS)
 EMPTY_FORM = {"campaign_tag": "on"}
 
 
 def read_new_link(form: Mapping[str, str]) -> NewLink:
-    """Return the link that a form describes."""
+    """Return the link that a form describes. Raises InvalidRequest."""
     return NewLink(
         target_of(form),
         code=form.get("code") or None,
         title=form.get("title"),
         note=form.get("note"),
         tags=_tags_of(form),
+        expires_at=_read_time(form, "expires_at"),
         reuse=bool(form.get("reuse")),
     )
 
 
 def _tags_of(form: Mapping[str, str]) -> list[str]:
-    """Return the tags in the form, and the campaign if it is to become a tag."""
-    tags, campaign = split_tags(form.get("tags", "")), _campaign_as_tag(form)
-    return [*tags, campaign] if campaign and form.get("campaign_tag") else tags
+    """Return the tags in the form, and the campaign parameters that are to become tags."""
+    added = (_as_tag(form.get(parameter, "")) for box, parameter in _TAG_BOXES.items() if form.get(box))
+    return [*split_tags(form.get("tags", "")), *filter(None, added)]
 
 
-def _campaign_as_tag(fields: Mapping[str, str]) -> str:
-    """Return the tag for the field `utm_campaign`, or an empty string if that tag would be invalid."""
+def _as_tag(value: str) -> str:
+    """Return the tag for the value of a parameter, or an empty string if that tag would be invalid."""
     try:
-        return normalise_tag(" ".join(split_tags(fields.get("utm_campaign", "")))[:MAX_TAG_LENGTH])
+        return normalise_tag(" ".join(split_tags(value))[:MAX_TAG_LENGTH])
     except InvalidRequest:
         return ""
 
@@ -70,15 +73,16 @@ def target_of(form: Mapping[str, str]) -> str:
 def similar_link_form(link: Link) -> dict[str, str]:
     """The fields of the form for a new link with the same target, campaign parameters, title and tags.
 
-    The tag of the campaign is not among the tags, so that it follows a change of the campaign.
+    The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters.
     """
     url, parameters = split_parameters(link.target)
-    campaign = _campaign_as_tag(parameters)
+    campaign, source = _as_tag(parameters.get("utm_campaign", "")), _as_tag(parameters.get("utm_source", ""))
     return {
         "url": url,
         "title": " ".join((link.title or "").splitlines()),
-        "tags": ", ".join(tag for tag in link.tags if tag != campaign),
+        "tags": ", ".join(tag for tag in link.tags if tag not in (campaign, source)),
         "campaign_tag": "on" if not campaign or campaign in link.tags else "",
+        "source_tag": "on" if source in link.tags else "",
         **parameters,
     }
 
@@ -118,8 +122,12 @@ def read_changes(form: Mapping[str, str]) -> Change:
     }
     values = {name: read(form.get(name, "")) for name, read in readers.items() if _is_edited(form, name)}
     for name in ("starts_at", "expires_at"):
-        if _is_edited(form, name) or _is_edited(form, f"{name}_time"):
+        if form.get("remove_dates"):
+            values[name] = None
+        elif _is_edited(form, name) or _is_edited(form, f"{name}_time"):
             values[name] = _read_time(form, name)
+    if form.get("add_parameters"):
+        values["url"] = add_parameters(with_scheme(form.get("url", "")), dict(parse_qsl(form["add_parameters"])))
     return Change(target=values.pop("url", UNCHANGED), **values)
 
 

@@ -53,7 +53,7 @@ from urlshortener.web.dashboard.render import (
     redirect,
     render,
 )
-from urlshortener.web.dashboard.utm_parameters import PARAMETERS, Campaigns
+from urlshortener.web.dashboard.utm_parameters import PARAMETERS, Campaigns, removed_parameters
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
@@ -294,6 +294,7 @@ class LinkPages:
             form={**dict.fromkeys(fields, ""), **form},
             errors=error_messages(error, fields),
             is_saved="saved" in request.query_params,
+            removed_parameters=removed_parameters(history.changes),
             is_unreadable="unreadable" in request.query_params,
             qr_style=read_style(request),
             clicks=part,

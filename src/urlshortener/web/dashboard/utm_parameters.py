@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
 from urlshortener.errors import Unavailable
+from urlshortener.links.history import LinkChange
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
@@ -59,6 +60,12 @@ class Campaigns:
 def parameters_of(url: str) -> dict[str, str]:
     """Return the campaign parameters of a URL."""
     return {name: value for name, value in parse_qsl(urlsplit(url).query) if name in PARAMETERS}
+
+
+def removed_parameters(changes: Sequence[LinkChange]) -> Mapping[str, str]:
+    """Return the campaign parameters of the old target if the latest change replaced it with a target without any."""
+    old, new = changes[0].fields.get("target", ("", "")) if changes else ("", "")
+    return {} if parameters_of(new) else parameters_of(old)
 
 
 def add_parameters(url: str, form: Mapping[str, str]) -> str:

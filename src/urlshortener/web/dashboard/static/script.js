@@ -464,10 +464,20 @@ function press(key) {
   return true;
 }
 
+// After an action on the list, `j` and `k` return to the row that last had the focus.
+const listedLinks = () => [...document.querySelectorAll(".links li")];
+const focusedRow = () => listedLinks().indexOf(document.activeElement.closest(".links li"));
+let lastRow = 0;
+
+document.addEventListener("focusin", () => { if (focusedRow() >= 0) lastRow = focusedRow(); });
+document.addEventListener("htmx:beforeSend", ({ detail }) => {
+  if (!detail.elt.matches("#selected, #restored, .message")) lastRow = 0;
+});
+
 function goToLink(step) {
-  const links = [...document.querySelectorAll(".links li")];
-  const position = links.indexOf(document.activeElement.closest(".links li"));
-  const next = links[position < 0 ? 0 : position + step];
+  const links = listedLinks();
+  if (document.activeElement.id === "search") lastRow = 0;
+  const next = links[focusedRow() < 0 ? Math.min(lastRow, links.length - 1) : focusedRow() + step];
   (next?.querySelector(".name > a") ?? next?.querySelector("input"))?.focus(); // a deleted link has no page
   return Boolean(next);
 }
