@@ -222,6 +222,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "clicks of all links": "/ui/clicks",
         "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",
         "total of a tag in the list of tags": f"/ui/tags/{_TAG}?period=30d&total=1",
+        "activity of somebody who changed 1 link in 4": "/ui/activity?name=ana",
         **{
             name: f"/ui/{name}"
             for name in ("tags", "account", "people", "keys", "import", "live", "health", "qr-codes")
@@ -291,4 +292,6 @@ def _tags_and_totals(count: int) -> list[str]:
         "UPDATE links SET enabled = false WHERE code >= 'ffff'",
         "INSERT INTO link_clicks (code, clicks, last_click_at) "
         "SELECT code, row_number() OVER (ORDER BY id), created_at FROM links WHERE code < '4'",
+        "INSERT INTO link_changes (code, version, changed_at, changed_by, changes) "
+        """SELECT code, version, created_at, 'ana', '{"title":["Draft",null]}' FROM links WHERE code >= 'c'""",
     ]

@@ -26,6 +26,7 @@ PAGES = (
     "/import",
     "/people",
     "/keys",
+    "/activity?name=admin",
     "/health",
     "/account",
     "/sign-in",

@@ -132,3 +132,15 @@ async def test_a_long_history_is_read_in_pages(store: SqlLinkRepository) -> None
         pages.append([change.fields["title"][1] for change in history.changes])
         before = history.next
     assert pages == [["4", "3"], ["2", "1"], ["0"]]
+
+
+async def test_the_activity_has_the_changes_of_one_name_in_one_space(store: SqlLinkRepository) -> None:
+    await store.add_many([draft("cat"), draft("dog")])
+    await store.change("dog", Change(title="1"), later(1), by="ana")
+    await store.change("dog", Change(title="2"), later(2), by="ana")
+    await store.change("cat", Change(title="3"), later(2), by="ana")
+    await store.change("cat", Change(title="4"), later(3), by="ben")
+    entries = await store.activity("ana", 10)
+    assert [(entry.code, entry.change.version) for entry in entries] == [("dog", 3), ("cat", 2), ("dog", 2)]
+    assert await store.activity("ana", 1, entries[0].cursor) == [entries[1]]
+    assert await store.activity("ana", 10, space="other") == []

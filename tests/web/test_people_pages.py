@@ -191,6 +191,7 @@ REQUESTS = [
     ("GET", "/ui/keys", Role.ADMIN),
     ("POST", "/ui/keys", Role.ADMIN),
     ("GET", "/ui/people", Role.ADMIN),
+    ("GET", "/ui/activity", Role.ADMIN),
     ("GET", "/ui/health", Role.ADMIN),
     ("POST", "/ui/people", Role.ADMIN),
 ]

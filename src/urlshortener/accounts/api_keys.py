@@ -48,6 +48,11 @@ class ApiKey:
     revoked_at: datetime | None
     space: str = FIRST_SPACE
 
+    @property
+    def principal_name(self) -> str:
+        """The name of this key in the history of links."""
+        return f"key {self.name}"
+
     def is_valid(self, now: datetime) -> bool:
         return self.revoked_at is None and (self.expires_at is None or now < self.expires_at)
 
@@ -150,7 +155,7 @@ class ApiKeys:
         if known is None or not known.key.is_valid(now := self._now()):
             return None
         self.last_uses.add(known.key.id, now)
-        return Principal(f"key {known.key.name}", Role(known.key.role), known.key.space)
+        return Principal(known.key.principal_name, Role(known.key.role), known.key.space)
 
     async def forget_revoked_regularly(self) -> None:
         """Call `forget_revoked` every second, until cancelled."""

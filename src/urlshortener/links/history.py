@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from urlshortener.links.link import Link
 
@@ -29,6 +29,27 @@ class LinkHistory:
     created_by: str | None  # None if an earlier version of this program created the link
     changes: Sequence[LinkChange]  # newest first
     next: int | None  # the version before which the next page begins, or None on the last page
+
+
+class ChangeCursor(NamedTuple):
+    """The position of a change among the changes of all links."""
+
+    changed_at: datetime
+    code: str
+    version: int
+
+
+@dataclass(frozen=True, slots=True)
+class ActivityEntry:
+    """A change, and the link that it belongs to."""
+
+    code: str
+    is_link_deleted: bool
+    change: LinkChange
+
+    @property
+    def cursor(self) -> ChangeCursor:
+        return ChangeCursor(self.change.changed_at, self.code, self.change.version)
 
 
 def changed_fields(before: Link, after: Link) -> dict[str, tuple[Any, Any]]:

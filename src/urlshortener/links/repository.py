@@ -8,7 +8,7 @@ from typing import Protocol
 from urlshortener.database.base import ChangeListener
 from urlshortener.errors import InvalidRequest
 from urlshortener.links.bulk_change import BulkChange, TagCount
-from urlshortener.links.history import LinkHistory
+from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
 from urlshortener.links.link import Change, ClickTotal, Draft, Link
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.tags import TagSummary
@@ -134,6 +134,12 @@ class LinkRepository(Protocol):
 
         Return None if the link never existed or was purged.
         """
+        ...
+
+    async def activity(
+        self, name: str, limit: int, before: ChangeCursor | None = None, *, space: str = ""
+    ) -> Sequence[ActivityEntry]:
+        """Read the changes that a principal has made, newest first. Changes to deleted links are included."""
         ...
 
     async def find_created(

@@ -25,7 +25,7 @@ from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes, idempotency_keys
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks, TagCount
-from urlshortener.links.history import LinkHistory
+from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
 from urlshortener.links.link import FORWARD_QUERY, UNCHANGED, Change, ClickTotal, Draft, Link, Unchanged
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.repository import LinkRepository
@@ -352,6 +352,17 @@ class LinkService:
         if history is None:
             raise _not_found()
         return history
+
+    async def activity(
+        self, principal: Principal, name: str, limit: int, before: ChangeCursor | None = None
+    ) -> Sequence[ActivityEntry]:
+        """Return the changes that a person or an API key has made, newest first. Only admins may read them."""
+        principal.require(Role.ADMIN)
+        if "\0" in name:  # PostgreSQL would reject the statement
+            return []
+        with timeout_as_unavailable():
+            async with asyncio.timeout(PAGE_SECONDS):
+                return await self._repository.activity(name, limit, before, space=principal.space)
 
     async def list(
         self,

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 from typing import Any
 
 import msgspec
-from sqlalchemy import Select, and_, select, true
+from sqlalchemy import Row, Select, and_, select, true, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.database.base import Database
-from urlshortener.database.schema import link_changes, links
-from urlshortener.links.history import LinkChange, LinkHistory, changed_fields
+from urlshortener.database.schema import link_changes, links, without_index
+from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkChange, LinkHistory, changed_fields
 from urlshortener.links.link import PURGED_TARGET, Link
 
 _decode = msgspec.json.Decoder(dict[str, tuple[Any, Any]]).decode
@@ -41,14 +41,32 @@ async def read_history(
     rows = (await connection.execute(_history_statement(code, limit + 1, before, space))).all()
     if not rows:
         return None
-    changes = [
-        LinkChange(row.version, row.changed_at, row.changed_by, _decode(row.changes))
-        for row in rows[:limit]
-        if row.version is not None
-    ]
+    changes = [_change_of(row) for row in rows[:limit] if row.version is not None]
     return LinkHistory(
         rows[0].created_at, rows[0].created_by, changes, changes[-1].version if len(rows) > limit else None
     )
+
+
+async def read_activity(
+    connection: AsyncConnection, name: str, limit: int, before: ChangeCursor | None, space: str
+) -> Sequence[ActivityEntry]:
+    """Return the newest changes that a principal has made to the links of a space."""
+    changes = link_changes.c
+    key = changes.changed_at, changes.code, changes.version
+    statement = (
+        select(links.c.deleted_at, *changes)
+        .join_from(link_changes, links, changes.code == links.c.code)
+        .where(changes.changed_by == name, without_index(links.c.space == space))
+        .where(true() if before is None else tuple_(*key) < tuple(before))
+        .order_by(*(column.desc() for column in key))
+        .limit(limit)
+    )
+    rows = await connection.execute(statement)
+    return [ActivityEntry(row.code, row.deleted_at is not None, _change_of(row)) for row in rows]
+
+
+def _change_of(row: Row[*tuple[Any, ...]]) -> LinkChange:
+    return LinkChange(row.version, row.changed_at, row.changed_by, _decode(row.changes))
 
 
 def _history_statement(code: str, limit: int, before: int | None, space: str) -> Select[*tuple[Any, ...]]:

@@ -26,12 +26,12 @@ from urlshortener.errors import CodeTaken, ExpiryInPast, Gone, InvalidRequest, I
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
 from urlshortener.links.bulk_change import BulkChange, TagCount
-from urlshortener.links.history import LinkHistory
+from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
 from urlshortener.links.link import PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.sql_changes import lock_links, tag_counts_statement, write_links
-from urlshortener.links.sql_history import read_history, record_changes
+from urlshortener.links.sql_history import read_activity, read_history, record_changes
 from urlshortener.links.sql_lists import SqlLinkLists
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE, FilterConditions
 from urlshortener.links.sql_tags import delete_tag, insert_tag, read_sizes, read_summaries, read_tags
@@ -356,6 +356,13 @@ class SqlLinkRepository:
 
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:
         return await self._database.read(lambda connection: read_history(connection, code, limit, before, space))
+
+    async def activity(
+        self, name: str, limit: int, before: ChangeCursor | None = None, *, space: str = ""
+    ) -> Sequence[ActivityEntry]:
+        return await self._database.read_slowly(
+            lambda connection: read_activity(connection, name, limit, before, space)
+        )
 
     async def created_tags(self, *, space: str = "") -> Sequence[str]:
         return await self._database.read(lambda connection: read_tags(connection, space))

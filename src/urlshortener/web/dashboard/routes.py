@@ -17,6 +17,7 @@ from urlshortener.principal import Role
 from urlshortener.web.auth import ApiKeyAuth
 from urlshortener.web.dashboard import (
     ACCOUNT,
+    ACTIVITY,
     ALL_CLICKS,
     DOWNLOAD,
     HEALTH,
@@ -30,6 +31,7 @@ from urlshortener.web.dashboard import (
     TAGS,
 )
 from urlshortener.web.dashboard.account import AccountPage
+from urlshortener.web.dashboard.activity import ActivityPage
 from urlshortener.web.dashboard.changes import ChangePages
 from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.group_pages import GroupPages
@@ -92,6 +94,7 @@ def dashboard_routes(
         sign_in.protect(KEYS, keys.submit, "POST", Role.ADMIN),
         sign_in.protect(PEOPLE, people_pages.show, role=Role.ADMIN),
         sign_in.protect(PEOPLE, people_pages.submit, "POST", Role.ADMIN),
+        sign_in.protect(ACTIVITY, ActivityPage(links).show, role=Role.ADMIN),
         sign_in.protect(HEALTH, HealthPage(examine).show, role=Role.ADMIN),
         sign_in.protect(ACCOUNT, account.show),
         sign_in.protect(ACCOUNT, account.submit, "POST"),

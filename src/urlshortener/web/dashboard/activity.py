@@ -1,0 +1,56 @@
+"""The page "Activity": shows admins which links a person or an API key has changed."""
+
+import re
+from datetime import UTC, datetime
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from urlshortener.link_key import is_link_key
+from urlshortener.links.history import ChangeCursor
+from urlshortener.links.service import LinkService
+from urlshortener.principal import Principal
+from urlshortener.web.dashboard.change_descriptions import describe
+from urlshortener.web.dashboard.render import reader_zone, render
+
+_CHANGES_ON_A_PAGE = 20
+_MAX_NAME_LENGTH = 320
+_CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
+
+
+class ActivityPage:
+    """Finds changes by name, so it also works for people who were removed and keys that were revoked."""
+
+    def __init__(self, links: LinkService) -> None:
+        self._links = links
+
+    async def show(self, request: Request, principal: Principal) -> Response:
+        """Show the changes that were made by the query parameter `name`, newest first."""
+        name = request.query_params.get("name", "").strip()[:_MAX_NAME_LENGTH]
+        before = _parse_cursor(request.query_params.get("before", ""))
+        found = await self._links.activity(principal, name, _CHANGES_ON_A_PAGE + 1, before) if name else []
+        entries = found[:_CHANGES_ON_A_PAGE]
+        return await render(
+            "activity.html",
+            name=name,
+            entries=entries,
+            is_first_page=before is None,
+            next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,
+            describe=describe,
+            zone=reader_zone(request),
+        )
+
+
+def _format_cursor(cursor: ChangeCursor) -> str:
+    return f"{cursor.changed_at.isoformat()},{cursor.version},{cursor.code}"
+
+
+def _parse_cursor(text: str) -> ChangeCursor | None:
+    """Return None if the text is invalid, so that the first page is shown."""
+    parts = _CURSOR.fullmatch(text)
+    if not parts or not is_link_key(parts[3]):
+        return None
+    try:
+        return ChangeCursor(datetime.fromisoformat(parts[1]).astimezone(UTC), parts[3], int(parts[2]))
+    except (ValueError, OverflowError):
+        return None

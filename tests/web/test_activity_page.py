@@ -1,0 +1,62 @@
+"""The page "Activity" lists the changes that a person or an API key has made."""
+
+import re
+
+import httpx
+import pytest
+
+from tests.web.test_clicks_pages import follow
+from tests.web.test_dashboard import found, save, shorten, text_of
+from tests.web.test_people_pages import ANA, sign_in
+from urlshortener.accounts.people import People
+from urlshortener.principal import ADMIN, Role
+
+
+async def test_an_admin_sees_what_a_removed_person_has_changed(
+    browser: httpx.AsyncClient, visitor: httpx.AsyncClient, people: People
+) -> None:
+    await sign_in(visitor, people, Role.EDITOR)
+    url = follow(await browser.get("/ui/people"), "Activity")
+    for code in ("cat", "dog"):
+        await shorten(browser, "https://example.com/", code=code)
+    await save(browser, "cat", title="Mine")
+    await save(visitor, "cat", url="https://evil.example/")
+    await visitor.post("/ui/links/dog", data={"delete": "yes"})
+    await shorten(visitor, "https://example.com/", code="bird")
+    [ana] = await people.list(ADMIN)
+    await people.remove(ADMIN, ana.id)
+
+    page = await browser.get(url)
+    assert f"cat {ANA} changed the target from https://example.com/ to https://evil.example/" in text_of(page)
+    assert "Mine" not in page.text
+    assert "Restore dog" in (await browser.get(follow(page, r"dog \(deleted\)"))).text
+    created = httpx.URL(follow(page, "Show the links that they created"))
+    assert await found(browser, **created.params) == ["bird"]
+
+
+async def test_each_key_leads_to_its_activity(browser: httpx.AsyncClient, shortener: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    keys = await browser.post("/ui/keys", data={"name": "News & more", "role": "editor"})
+    [secret] = re.findall('<code class="short">(.*?)</code>', keys.text)
+    shortener.headers = httpx.Headers({"X-Api-Key": secret})
+    await shortener.patch("/api/v1/urls/cat", json={"enabled": False})
+    assert "key News & more disabled the link" in text_of(await browser.get(follow(keys, "Activity")))
+
+
+async def test_earlier_changes_are_on_the_next_page(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    for number in range(22):
+        await save(browser, "cat", title=str(number))
+    first = await browser.get("/ui/activity?name=admin")
+    second = await browser.get(follow(first, "Earlier changes"))
+    assert re.findall(r"to “(\d+)”", first.text + second.text) == [str(number) for number in reversed(range(22))]
+    assert "Earlier changes" not in second.text
+
+
+@pytest.mark.parametrize(
+    "before", ["x", "x,1,cat", "0001-01-01T00:00+05:00,1,cat", "2020-01-01,9999999999,cat", "2020-01-01,1,\0"]
+)
+async def test_an_invalid_cursor_leads_to_the_first_page(browser: httpx.AsyncClient, before: str) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", enabled="")
+    assert "disabled the link" in (await browser.get("/ui/activity", params={"name": "admin", "before": before})).text
