@@ -13,6 +13,7 @@ import httpx
 import pytest
 
 from tests.end_to_end.systems import WITH_KEY, System
+from urlshortener.bootstrap.backup import record_backup
 from urlshortener.cli import doctor, machine_checks, public_url_check
 from urlshortener.clock import utc_now
 from urlshortener.findings import Finding, Level, format_size
@@ -35,6 +36,17 @@ async def test_a_folder_with_data_must_be_writable_and_have_free_space(
     full = Settings.read({"DATA_DIR": "/proc/self"})  # where nobody can create files
     assert _has(await machine_checks.check_disk(full), Level.ERROR, "/proc/self")
     assert list(tmp_path.iterdir()) == []
+
+
+async def test_a_missing_or_old_backup_is_reported(tmp_path: Path) -> None:
+    settings = Settings.read({"DATA_DIR": str(tmp_path)})
+    assert await machine_checks.check_backup(settings) == []  # there is no data yet
+    (tmp_path / "links.db").touch()
+    assert _has(await machine_checks.check_backup(settings), Level.NOTE, "none recorded")
+    record_backup(settings, utc_now() - timedelta(days=9))
+    assert _has(await machine_checks.check_backup(settings), Level.NOTE, "9 days old")
+    record_backup(settings, time := utc_now() - timedelta(days=7))
+    assert _has(await machine_checks.check_backup(settings), Level.OK, f"made on {time.date()}")
 
 
 async def test_a_damaged_links_database_is_named(tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ import dataclasses
 import os
 import shutil
 from collections.abc import Iterator
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 
 from urlshortener.bootstrap import backends, backup_format, folder_checks
@@ -23,6 +23,7 @@ from urlshortener.settings import BackendUrl, Settings
 
 _LINKS, _STATS, _SPOOL = "links.db", "stats.db", "spool"
 _SECRETS = ("admin-token", "visitor-secret")
+_LAST_BACKUP = "last-backup"  # a file in DATA_DIR that contains the time of the last backup
 _UNFINISHED_BACKUP = ".unfinished-backup"
 _UNFINISHED_RESTORE = ".unfinished-restore"
 _RESTORED, _REPLACED = "restored-", "replaced-"  # folders in DATA_DIR, followed by a time
@@ -48,6 +49,22 @@ async def back_up(settings: Settings, path: Path) -> None:
         backup_format.pack(content, folder / "archive")
         (folder / "archive").rename(path)
         backup_format.sync_folder(path.parent)
+
+
+def record_backup(settings: Settings, now: datetime) -> None:
+    """Store the time of a successful backup in DATA_DIR. Raises OSError."""
+    path = settings.data_dir / _LAST_BACKUP
+    path.unlink(missing_ok=True)  # it belongs to root if root made the previous backup
+    with path.open("x") as file:
+        file.write(f"{now.isoformat()}\n")
+
+
+def last_backup(settings: Settings) -> datetime | None:
+    """Return the time that `record_backup` has stored, or None if it is missing or unreadable."""
+    try:
+        return datetime.fromisoformat((settings.data_dir / _LAST_BACKUP).read_text().strip()).astimezone(UTC)
+    except (OSError, ValueError):
+        return None
 
 
 def _check_new(path: Path) -> None:

@@ -3,10 +3,11 @@
 import argparse
 import os
 import re
+import sys
 from datetime import timedelta
 from pathlib import Path
 
-from urlshortener.bootstrap.backup import back_up
+from urlshortener.bootstrap.backup import back_up, record_backup
 from urlshortener.clock import utc_now
 from urlshortener.server.listener import raise_descriptor_limit
 from urlshortener.settings import Settings
@@ -20,6 +21,10 @@ async def run(settings: Settings, arguments: argparse.Namespace) -> int:
     path = _file(arguments.path, is_folder=arguments.keep is not None)
     await back_up(settings, path)
     print(f"{path} is complete and was checked. It contains secrets, so keep it private.")
+    try:
+        record_backup(settings, utc_now())
+    except OSError as error:
+        print(f"`urlshortener doctor` will not report this backup: {error}", file=sys.stderr)
     if arguments.keep:
         _delete_old(path, arguments.keep)
     return 0

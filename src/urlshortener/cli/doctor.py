@@ -32,6 +32,7 @@ _CHECKS: Mapping[str, Check] = {
     Message("settings"): checks.check_names,
     Message("disk"): machine_checks.check_disk,
     Message("clock"): machine_checks.check_clock,
+    Message("backup"): machine_checks.check_backup,
     "PUBLIC_URL": public_url_check.check_public_url,
     Message("links"): checks.check_links,
     Message("events"): checks.check_events,

@@ -1,17 +1,21 @@
-"""The checks of `urlshortener doctor` that concern this machine: its disk and its clock."""
+"""The checks of `urlshortener doctor` that concern this machine: its disk, its backups and its clock."""
 
 import asyncio
 import ctypes
 import shutil
+from datetime import timedelta
 from pathlib import Path
 
-from urlshortener.bootstrap import folder_checks
+from urlshortener.bootstrap import backends, folder_checks
+from urlshortener.bootstrap.backup import last_backup
+from urlshortener.clock import utc_now
 from urlshortener.errors import ConfigError
 from urlshortener.findings import Finding, error, format_size, note, ok
 from urlshortener.messages import Message
 from urlshortener.settings import Settings
 
 _MIN_FREE_BYTES = 512 * 1024 * 1024
+_MAX_BACKUP_AGE = timedelta(days=8)  # allows for weekly backups
 _TIMEX_BYTES = 512  # more than the kernel's `struct timex` has
 _TIME_ERROR = 5  # returned by adjtimex if the clock is not synchronised
 
@@ -44,6 +48,20 @@ def _check_folder(folder: Path, min_free_bytes: int) -> Finding:
         )
         return error(subject, Message("only %(free)s free", free=format_size(free)), advice)
     return ok(subject, Message("writable, %(free)s free", free=format_size(free)))
+
+
+async def check_backup(settings: Settings) -> list[Finding]:
+    """Report when `urlshortener backup` last succeeded. This command only supports SQLite."""
+    if {settings.links_url.scheme, settings.stats_url.scheme} != {"sqlite"} or not backends.links_exist(settings):
+        return []
+    subject, time = Message("backup"), await asyncio.to_thread(last_backup, settings)
+    advice = Message("Run `urlshortener backup --keep 14 FOLDER` every day, and copy the folder to another machine.")
+    if time is None:
+        return [note(subject, Message("none recorded; backups with other tools are not detected"), advice)]
+    age = utc_now() - time
+    if age > _MAX_BACKUP_AGE:
+        return [note(subject, Message("the last one is %(days)s days old", days=age.days), advice)]
+    return [ok(subject, Message("the last one was made on %(day)s", day=time.date()))]
 
 
 async def check_clock(_: Settings) -> list[Finding]:
