@@ -63,6 +63,15 @@ async def test_a_backup_of_a_busy_service_has_each_click_once(system: System, tm
     assert set(earlier) <= counts.keys() <= {*earlier, *later[:last]}
 
 
+def test_doctor_reports_only_a_backup_that_succeeded(system: System, tmp_path: Path) -> None:
+    process = system.shortener_process
+    (tmp_path / "existing").touch()
+    assert process.ask("backup", str(tmp_path / "existing")).returncode != 0
+    assert "backup: none recorded" in process.ask("doctor").stdout
+    assert process.ask("backup", str(tmp_path / "new")).returncode == 0
+    assert "backup: the last one was made" in process.ask("doctor").stdout
+
+
 def test_killed_processes_leave_the_service_and_its_backups_usable(system: System, tmp_path: Path) -> None:
     process, folder = system.shortener_process, tmp_path / "backups"
     code = create_link(system)

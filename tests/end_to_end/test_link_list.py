@@ -246,7 +246,7 @@ def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("checkbox").check()
         page.get_by_label("Tag", exact=True).fill("not wanted")
-        page.get_by_text("QR codes, expiry").click()
+        page.get_by_text("QR codes and expiry").click()
         page.get_by_label("Last day").fill("2099-01-01")
         page.get_by_label("Last day").press("Enter")
         expect(page.get_by_text("Changed the last day of 1 link.")).to_be_visible()
@@ -371,7 +371,7 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
         if "narrow" in look:
             expect(page.get_by_role("button", name="Add tag")).to_be_hidden()
             page.get_by_text("Actions", exact=True).click()
-        page.get_by_text("QR codes, expiry").click()
+        page.get_by_text("QR codes and expiry").click()
         page.get_by_text("Measure a campaign").click()
         _check(page)
         page.get_by_role("button", name="Delete", exact=True).click()

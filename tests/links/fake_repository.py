@@ -9,7 +9,7 @@ from uuid import uuid4
 from urlshortener.database.base import ChangeListener
 from urlshortener.errors import CodeTaken, InvalidRequest
 from urlshortener.links.bulk_change import BulkChange, TagCount
-from urlshortener.links.history import LinkHistory
+from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
 from urlshortener.links.link import PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
@@ -180,6 +180,11 @@ class FakeLinkRepository:
         raise NotImplementedError
 
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:
+        raise NotImplementedError
+
+    async def activity(
+        self, name: str, limit: int, before: ChangeCursor | None = None, *, space: str = ""
+    ) -> Sequence[ActivityEntry]:
         raise NotImplementedError
 
     async def find_created(

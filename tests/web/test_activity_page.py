@@ -5,24 +5,25 @@ import re
 import httpx
 import pytest
 
+from tests.web.conftest import API_KEY, Links
 from tests.web.test_clicks_pages import follow
 from tests.web.test_dashboard import found, save, shorten, text_of
 from tests.web.test_people_pages import ANA, sign_in
+from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.principal import ADMIN, Role
 
 
-async def test_an_admin_sees_what_a_removed_person_has_changed(
-    browser: httpx.AsyncClient, visitor: httpx.AsyncClient, people: People
-) -> None:
-    await sign_in(visitor, people, Role.EDITOR)
-    url = follow(await browser.get("/ui/people"), "Activity")
+async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.AsyncClient, people: People) -> None:
     for code in ("cat", "dog"):
         await shorten(browser, "https://example.com/", code=code)
     await save(browser, "cat", title="Mine")
-    await save(visitor, "cat", url="https://evil.example/")
-    await visitor.post("/ui/links/dog", data={"delete": "yes"})
-    await shorten(visitor, "https://example.com/", code="bird")
+    await sign_in(browser, people, Role.EDITOR)
+    await save(browser, "cat", url="https://evil.example/")
+    await browser.post("/ui/links/dog", data={"delete": "yes"})
+    await shorten(browser, "https://example.com/", code="bird")
+    await browser.post("/ui/sign-in", data={"key": API_KEY})
+    url = follow(await browser.get("/ui/people"), "Activity")
     [ana] = await people.list(ADMIN)
     await people.remove(ADMIN, ana.id)
 
@@ -30,17 +31,24 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(
     assert f"cat {ANA} changed the target from https://example.com/ to https://evil.example/" in text_of(page)
     assert "Mine" not in page.text
     assert "Restore dog" in (await browser.get(follow(page, r"dog \(deleted\)"))).text
-    created = httpx.URL(follow(page, "Show the links that they created"))
+    created = httpx.URL(follow(page, "Show the links created by this person or key"))
     assert await found(browser, **created.params) == ["bird"]
 
 
-async def test_each_key_leads_to_its_activity(browser: httpx.AsyncClient, shortener: httpx.AsyncClient) -> None:
+async def test_each_key_leads_to_its_activity(browser: httpx.AsyncClient, api_keys: ApiKeys, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     keys = await browser.post("/ui/keys", data={"name": "News & more", "role": "editor"})
     [secret] = re.findall('<code class="short">(.*?)</code>', keys.text)
-    shortener.headers = httpx.Headers({"X-Api-Key": secret})
-    await shortener.patch("/api/v1/urls/cat", json={"enabled": False})
-    assert "key News & more disabled the link" in text_of(await browser.get(follow(keys, "Activity")))
+    principal = await api_keys.find(secret)
+    assert principal is not None
+    await links.service.delete(principal, "cat")
+    assert "key News & more deleted the link" in text_of(await browser.get(follow(keys, "Activity")))
+
+
+async def test_long_texts_do_not_hide_a_new_url(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", title="a" * 200, note="b" * 300, expired_url="https://evil.example/")
+    assert "https://evil.example/" in (await browser.get("/ui/activity?name=admin")).text
 
 
 async def test_earlier_changes_are_on_the_next_page(browser: httpx.AsyncClient) -> None:

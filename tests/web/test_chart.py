@@ -1,4 +1,4 @@
-from urlshortener.web.dashboard.chart import area, bars, label_positions, last_point, line, round_up
+from urlshortener.web.dashboard.chart import area, bars, label_positions, line, round_up
 
 
 def test_the_height_of_a_bar_is_proportional_to_its_count() -> None:
@@ -20,11 +20,11 @@ def test_nothing_is_drawn_without_clicks() -> None:
 
 
 def test_a_line_has_a_point_for_each_count() -> None:
-    assert line([1, 0, 2], 2) == "M0.5 50L1.5 100L2.5 0"
-    assert line([1, 0, 2], 2, start=1) == "M1.5 100L2.5 0"
-    assert area([1, 2], 2) == "M0.5 50L1.5 0V100H0.5z"
-    assert last_point([1, 2], 2) == "M1.5 0h0"
-    assert line([], 2) == area([], 2) == last_point([], 2) == ""
+    assert line([1, 0, 2], 2) == "M0.5 50L1.5 100L2.5 0h0"
+    assert line([1, 0, 2], 2, start=1) == "M1.5 100L2.5 0h0"
+    assert area([1, 2], 2) == "M0.5 50L1.5 0h0V100H0.5z"
+    assert line([1, 2], 2, start=1) == "M1.5 0h0"
+    assert line([], 2) == area([], 2) == ""
 
 
 def test_labels_are_below_evenly_spaced_points() -> None:

@@ -78,7 +78,7 @@ async def test_the_list_of_tags_says_if_a_tag_has_no_numbers(
 
 async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch) -> None:
     def names(page: httpx.Response) -> list[str]:
-        return [html.unescape(name) for name in re.findall('<a class="tag" href="/ui/tags/[^"]+">([^<]+)', page.text)]
+        return [html.unescape(name) for name in re.findall('<a href="/ui/tags/[^"]+">([^<]+)', page.text)]
 
     assert "No link has a tag yet." in text_of(await browser.get("/ui/tags"))
     monkeypatch.setattr(group_pages, "_TAGS_ON_A_PAGE", 2)
@@ -204,7 +204,7 @@ async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.As
 
 async def test_the_graph_marks_the_hour_that_has_not_ended(campaign: httpx.AsyncClient) -> None:
     today = await campaign.get("/ui/clicks?period=today")  # it is 10:00
-    assert re.search(r'class="current" d="M9.5 [\d.]+L10.5 [\d.]+"', today.text)
+    assert re.search(r'class="current" d="M9.5 [\d.]+L10.5 [\d.]+h0"', today.text)
     assert "Not complete yet" in today.text
     ended = await campaign.get("/ui/clicks?from=2026-11-20&to=2026-11-22")
     assert 'class="current"' not in ended.text and "Not complete yet" not in ended.text
@@ -502,7 +502,7 @@ async def test_the_order_of_the_tags_is_in_the_url(campaign: httpx.AsyncClient, 
     await LinkClicks(database).save([LinkStats("cat", 5, 0, 5, clock.at), LinkStats("dog", 1, 0, 1, clock.at)])
     await database.close()
     by_clicks = await campaign.get(follow(await campaign.get("/ui/tags"), "Clicks in total"))
-    assert re.findall('class="tag"[^>]*>([^<]+)', by_clicks.text) == ["spring sale", "pets"]
+    assert re.findall('<th scope="row"><a [^>]*>([^<]+)', by_clicks.text) == ["spring sale", "pets"]
     assert "sort=clicks" in follow(by_clicks, "7 days")
     by_name = await campaign.get(follow(by_clicks, "Tag"))
-    assert re.findall('class="tag"[^>]*>([^<]+)', by_name.text) == ["pets", "spring sale"]
+    assert re.findall('<th scope="row"><a [^>]*>([^<]+)', by_name.text) == ["pets", "spring sale"]

@@ -256,7 +256,7 @@ async def test_a_search_with_fewer_than_three_characters_finds_links(browser: ht
 async def test_the_list_says_that_a_short_search_skips_older_links(
     browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("urlshortener.web.dashboard.list_view.SCANNED_LINKS", 2)
+    monkeypatch.setattr("urlshortener.web.dashboard.list_view.DEFAULT_SCAN_LIMIT", 2)
     for code in ("first", "second", "third"):
         clock.advance(seconds=1)
         await shorten(browser, "https://example.com/", code=code, title="福袋です")
@@ -273,8 +273,8 @@ async def test_the_list_says_that_a_short_search_skips_older_links(
 async def test_a_short_search_can_be_extended_to_older_links(
     browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch, max_links: int
 ) -> None:
-    monkeypatch.setattr("urlshortener.web.dashboard.list_view.SCANNED_LINKS", 1)
-    monkeypatch.setattr("urlshortener.web.dashboard.list_view._MAX_SCANNED_LINKS", max_links)
+    monkeypatch.setattr("urlshortener.web.dashboard.list_view.DEFAULT_SCAN_LIMIT", 1)
+    monkeypatch.setattr("urlshortener.web.dashboard.list_view._MAX_SCAN_LIMIT", max_links)
     for code in ("first", "second", "third"):
         clock.advance(seconds=1)
         await shorten(browser, "https://example.com/", code=code, title="Q4")
@@ -421,7 +421,7 @@ async def test_the_page_of_a_link_shows_its_clicks(
     await stats.record([access_event("cat", number, clock.at, visitor=str(number)) for number in range(3)])
     page = await browser.get("/ui/links/cat")
     assert figures(page)["Clicks by people"] == "3"
-    assert "v-75" in page.text, "the graph has the scale 0 to 4"
+    assert re.search(r'class="dot" d="M[\d.]+ 25h0"', page.text), "the graph has the scale 0 to 4"
     assert "Total clicks 3 " in text_of(await browser.get("/ui"))
 
 

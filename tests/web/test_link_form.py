@@ -1,33 +1,58 @@
 """Campaign parameters and dates in the forms for a link."""
 
-import html
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import httpx
 import pytest
 
-from tests.web.conftest import Links
-from tests.web.test_dashboard import save, shorten, text_of
+from tests.web.conftest import Clock, Links
+from tests.web.test_dashboard import save, settings_form, shorten, text_of
 from urlshortener.principal import ADMIN
 
-CAMPAIGN = "utm_source=poster&utm_campaign=a%20%26%20b"
+CAMPAIGN = "utm_source=poster&utm_campaign=a%20%26%20b&utm_term=%E9&utm_id=7"
 
 
-async def offered_parameters(browser: httpx.AsyncClient) -> list[str]:
-    page = await browser.get("/ui/links/cat?saved=1")
-    return [html.unescape(value) for value in re.findall('name="add_parameters" value="([^"]+)"', page.text)]
+async def offers_parameters(browser: httpx.AsyncClient) -> bool:
+    return 'name="restore_parameters"' in (await browser.get("/ui/links/cat")).text
 
 
-async def test_the_parameters_of_the_old_target_can_be_added_to_the_new_one(
-    browser: httpx.AsyncClient, links: Links
-) -> None:
+async def replace_target(browser: httpx.AsyncClient) -> None:
     await shorten(browser, f"https://example.com/old?{CAMPAIGN}", code="cat")
     await save(browser, "cat", url="https://example.com/new?size=2#top")
-    [parameters] = await offered_parameters(browser)
-    await save(browser, "cat", add_parameters=parameters)
-    assert (await links.service.get(ADMIN, "cat")).target == f"https://example.com/new?size=2&{CAMPAIGN}#top"
-    assert await offered_parameters(browser) == []
+
+
+@pytest.mark.parametrize(
+    ("typed", "target"),
+    [
+        ({}, f"https://example.com/new?size=2&{CAMPAIGN}#top"),
+        ({"url": "example.com/typed"}, f"https://example.com/typed?{CAMPAIGN}"),
+        ({"url": "example.com/?utm_source=typed"}, "https://example.com/?utm_source=typed"),
+    ],
+)
+async def test_the_parameters_of_the_old_target_can_be_added_to_the_new_one(
+    browser: httpx.AsyncClient, links: Links, typed: dict[str, str], target: str
+) -> None:
+    await replace_target(browser)
+    await save(browser, "cat", restore_parameters="yes", **typed)
+    assert (await links.service.get(ADMIN, "cat")).target == target
+    assert not await offers_parameters(browser)
+
+
+async def test_removed_parameters_are_offered_for_a_day(browser: httpx.AsyncClient, clock: Clock) -> None:
+    await replace_target(browser)
+    await save(browser, "cat", title="Cat")
+    assert await offers_parameters(browser)
+    clock.at += timedelta(hours=25)
+    assert not await offers_parameters(browser)
+
+
+async def test_restoring_parameters_does_not_undo_a_later_change(browser: httpx.AsyncClient, links: Links) -> None:
+    await replace_target(browser)
+    outdated = await settings_form(browser, "cat")
+    await save(browser, "cat", url="https://example.com/later")
+    await browser.post("/ui/links/cat", data={**outdated, "restore_parameters": "yes"})
+    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/later"
 
 
 @pytest.mark.parametrize("change", [{}, {"title": "Cat"}, {"url": "https://example.com/?utm_source=radio"}])
@@ -36,7 +61,7 @@ async def test_no_parameters_are_offered_if_the_target_has_some(
 ) -> None:
     await shorten(browser, f"https://example.com/old?{CAMPAIGN}", code="cat")
     await save(browser, "cat", **change)
-    assert await offered_parameters(browser) == []
+    assert not await offers_parameters(browser)
 
 
 async def test_the_source_becomes_a_tag_on_request(browser: httpx.AsyncClient, links: Links) -> None:
@@ -53,7 +78,7 @@ async def test_a_new_link_works_until_the_end_of_its_last_day(browser: httpx.Asy
     assert (await links.service.get(ADMIN, "cat")).expires_at == datetime(2030, 1, 15, 15, tzinfo=UTC)
 
 
-@pytest.mark.parametrize("day", ["2020-01-01", "soon", "9999-12-31"])
+@pytest.mark.parametrize("day", ["2020-01-01", "soon", "10000-01-01"])
 async def test_an_invalid_last_day_stays_in_the_form(browser: httpx.AsyncClient, day: str) -> None:
     page = await shorten(browser, "https://example.com/", expires_at=day)
     assert re.search(f'name="expires_at"[^>]*aria-invalid="true"[^>]*value="{day}"', page.text)
@@ -67,6 +92,22 @@ async def test_one_checkbox_removes_the_start_and_the_end(browser: httpx.AsyncCl
     await save(browser, "cat", remove_dates="on")
     link = await links.service.get(ADMIN, "cat")
     assert (link.starts_at, link.expires_at) == (None, None)
+
+
+async def test_a_typed_date_is_kept_when_the_others_are_removed(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat", expires_at="2030-01-15")
+    await save(browser, "cat", remove_dates="on", starts_at="2030-01-01")
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.starts_at, link.expires_at) == (datetime(2030, 1, 1, tzinfo=UTC), None)
+
+
+async def test_a_similar_link_has_the_same_last_day_unless_it_has_passed(
+    browser: httpx.AsyncClient, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat", expires_at="2026-11-23")
+    assert 'type="date" value="2026-11-23"' in (await browser.get("/ui?like=cat")).text
+    clock.at += timedelta(days=1)
+    assert 'type="date" value=""' in (await browser.get("/ui?like=cat")).text
 
 
 async def test_the_page_of_a_disabled_link_says_who_disabled_it(browser: httpx.AsyncClient) -> None:

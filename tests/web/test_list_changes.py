@@ -67,7 +67,7 @@ async def test_links_end_after_the_chosen_day(browser: httpx.AsyncClient) -> Non
     browser.cookies["timezone"] = "Asia/Tokyo"
     assert "dog until Dec 24, 2026 created today, 19:00" in text_of(await browser.get("/ui"))
     await change(browser, action="remove_end", code="dog")
-    assert "until" not in text_of(await browser.get("/ui"))
+    assert "dog until" not in text_of(await browser.get("/ui"))
 
 
 async def test_all_links_that_match_are_changed_in_steps_after_a_confirmation(

@@ -56,6 +56,7 @@ def record_backup(settings: Settings, now: datetime) -> None:
     path = settings.data_dir / _LAST_BACKUP
     path.unlink(missing_ok=True)  # it belongs to root if root made the previous backup
     with path.open("x") as file:
+        os.fchmod(file.fileno(), 0o644)  # the service may run as another user
         file.write(f"{now.isoformat()}\n")
 
 

@@ -51,13 +51,13 @@ def _check_folder(folder: Path, min_free_bytes: int) -> Finding:
 
 
 async def check_backup(settings: Settings) -> list[Finding]:
-    """Report when `urlshortener backup` last succeeded. This command only supports SQLite."""
+    """Report when `urlshortener backup` last succeeded. Report nothing unless both databases are SQLite."""
     if {settings.links_url.scheme, settings.stats_url.scheme} != {"sqlite"} or not backends.links_exist(settings):
         return []
     subject, time = Message("backup"), await asyncio.to_thread(last_backup, settings)
     advice = Message("Run `urlshortener backup --keep 14 FOLDER` every day, and copy the folder to another machine.")
     if time is None:
-        return [note(subject, Message("none recorded; backups with other tools are not detected"), advice)]
+        return [note(subject, Message("none recorded; backups made with other tools are not detected"), advice)]
     age = utc_now() - time
     if age > _MAX_BACKUP_AGE:
         return [note(subject, Message("the last one is %(days)s days old", days=age.days), advice)]

@@ -15,7 +15,7 @@ class SearchScope:
     since: datetime | None = None  # links created earlier may be skipped
     until: datetime | None = None  # links created later may be skipped
     newest: int | None = None  # if set, the lookup may stop after about this many matches, beginning with the newest
-    allows_gaps: bool = False  # whether such a lookup may return a match without all newer ones
+    allows_gaps: bool = False  # whether such a lookup may skip some of the newest matches
 
 
 class LinkSearch(Hashable, Protocol):

@@ -9,7 +9,7 @@ from uuid import UUID
 from urlshortener.links.link import Link
 
 MIN_SEARCH_LENGTH = 3  # shorter texts cannot use the search index
-SCANNED_LINKS = 2_000  # few enough to check while somebody types
+DEFAULT_SCAN_LIMIT = 2_000  # few enough to check while somebody types
 MAX_WORDS = 8  # a text with more words is searched for as a whole
 _PHRASE = re.compile(r'(?<!\S)["“„]([^"“”„]+)["“”]')  # phones type typographic quotation marks
 STATES = ACTIVE, SCHEDULED, EXPIRED, DISABLED = "active", "scheduled", "expired", "disabled"
@@ -36,7 +36,7 @@ class LinkFilter:
     space: str | None = None  # None: all spaces. LinkService always sets the principal's space
     codes: tuple[str, ...] | None = None  # only links with one of these codes
     short_text: str = ""  # like `text`, but of any length, and only among the newest links
-    scanned_links: int = SCANNED_LINKS  # how many of the newest links are checked for `short_text`
+    scan_limit: int = DEFAULT_SCAN_LIMIT  # how many of the newest links are checked for `short_text`
     by_words: bool = False  # the words of the text may be in any order and field; see `search_words`
 
     @property

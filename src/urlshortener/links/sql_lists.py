@@ -33,7 +33,7 @@ from urlshortener.links.sql_selection import Conditions, FilterConditions, count
 
 _COLUMNS = columns_of(Link, links)
 _NEWEST = 2_000  # how many of the newest matches an index returns before all matches are searched
-_SPARE_MATCHES = 175  # if the sample has a match, the index is first asked for only this many more than are needed
+_SPARE_MATCHES = 175  # extra matches to request in the first lookup if the text is common
 # How many links may be checked for each link on a page. In the order of clicks, each check reads another disk page.
 _CHECKED_PER_LISTED = {CREATED: 400, CHANGED: 400, CLICKS: 200, LAST_CLICK: 200}
 _FIRST_CHECKED = 2_000
@@ -180,7 +180,7 @@ class SqlLinkLists:
         # Find the time first. With a subquery, the database could not tell that few links have to be checked.
         times = select(links.c.created_at).where(*replace(conditions, selection=selection.scope).rest())
         times = times.order_by(links.c.created_at.desc())
-        oldest = await self._read(times.offset(selection.scanned_links - 1).limit(2))
+        oldest = await self._read(times.offset(selection.scan_limit - 1).limit(2))
         has_older_links = len(oldest) > 1
         return conditions.created_since(oldest[0][0]) if has_older_links else conditions
 

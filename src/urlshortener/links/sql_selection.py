@@ -105,7 +105,7 @@ class FilterConditions:
     def among_newest(self, count: int, *, allows_gaps: bool) -> Conditions:
         """Return conditions for the newest matches. The index returns about `count` links.
 
-        `allows_gaps` is faster, but may skip some of the newest matches. So it cannot be used for a sorted list.
+        With `allows_gaps`, the lookup is faster but may skip matches, so do not use it for sorted lists.
         """
         return self._look_up(self.terms, count, allows_gaps=allows_gaps)
 

@@ -13,7 +13,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard.change_descriptions import describe
 from urlshortener.web.dashboard.render import reader_zone, render
 
-_CHANGES_ON_A_PAGE = 20
+_CHANGES_ON_A_PAGE = 15
 _MAX_NAME_LENGTH = 320
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 
@@ -25,7 +25,7 @@ class ActivityPage:
         self._links = links
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show the changes that were made by the query parameter `name`, newest first."""
+        """Show the changes made by the person or key in the query parameter `name`, newest first."""
         name = request.query_params.get("name", "").strip()[:_MAX_NAME_LENGTH]
         before = _parse_cursor(request.query_params.get("before", ""))
         found = await self._links.activity(principal, name, _CHANGES_ON_A_PAGE + 1, before) if name else []

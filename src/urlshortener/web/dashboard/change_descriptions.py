@@ -29,20 +29,25 @@ _SWITCHES = {
 }
 
 
-def describe(change: LinkChange, zone: tzinfo) -> str:
-    """Return what somebody did, for example `changed the title from “Shoes” to “Boots”`."""
-    parts = (_describe_field(name, before, after, zone) for name, (before, after) in change.fields.items())
+def describe(change: LinkChange, zone: tzinfo, max_text_length: int = _MAX_LENGTH) -> str:
+    """Return what somebody did, for example `changed the title from “Shoes” to “Boots”`.
+
+    `max_text_length` limits each value, except URLs.
+    """
+    parts = (
+        _describe_field(name, before, after, zone, max_text_length) for name, (before, after) in change.fields.items()
+    )
     # Translators: separates the changes that somebody made at the same time
     return translate(Message("; ")).join(map(translate, parts))
 
 
-def _describe_field(name: str, before: Any, after: Any, zone: tzinfo) -> str:
+def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_length: int) -> str:
     if name == "deleted_at":
         return Message("deleted the link") if after else Message("restored the link")
     if name in _SWITCHES:
         return _SWITCHES[name][after]
     label = _NAMES.get(name, name)
-    old, new = _format(name, before, zone), _format(name, after, zone)
+    old, new = (_format(name, value, zone, max_text_length) for value in (before, after))
     if not before:
         return Message("set %(field)s to %(new)s", field=label, new=new)
     if not after:
@@ -50,7 +55,7 @@ def _describe_field(name: str, before: Any, after: Any, zone: tzinfo) -> str:
     return Message("changed %(field)s from %(old)s to %(new)s", field=label, old=old, new=new)
 
 
-def _format(name: str, value: Any, zone: tzinfo) -> str:
+def _format(name: str, value: Any, zone: tzinfo, max_text_length: int) -> str:
     if not value:
         return ""
     if name == "expires_at":
@@ -60,8 +65,13 @@ def _format(name: str, value: Any, zone: tzinfo) -> str:
     if name == "forward_query":
         value = translate(FORWARD_QUERY_LABELS[value])
     text = ", ".join(value) if name == "tags" else str(value)
-    text = text if len(text) <= _MAX_LENGTH else f"{text[:_MAX_LENGTH]}…"
-    return text if name in ("target", "expired_url") else Message("“%(text)s”", text=text)
+    if name in ("target", "expired_url"):
+        return _truncate(text, _MAX_LENGTH)
+    return Message("“%(text)s”", text=_truncate(text, max_text_length))
+
+
+def _truncate(text: str, max_length: int) -> str:
+    return text if len(text) <= max_length else f"{text[:max_length]}…"
 
 
 def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None, zone: tzinfo) -> Mapping[str, int]:

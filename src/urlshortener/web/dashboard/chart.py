@@ -32,19 +32,17 @@ def bars(counts: Sequence[int], highest: int) -> str:
 
 
 def line(counts: Sequence[int], highest: int, start: int = 0) -> str:
-    """Like `bars`, but draw a line through the middle of their tops. It begins at the position `start`."""
+    """Return an SVG path that connects the counts, beginning at the index `start`. The scale is that of `bars`.
+
+    With round line caps, a single count appears as a dot.
+    """
     points = [f"{position + 0.5} {HEIGHT - _height(count, highest):g}" for position, count in enumerate(counts)]
-    return "M" + "L".join(points[start:]) if points[start:] else ""
+    return f"M{'L'.join(points[start:])}h0" if points[start:] else ""
 
 
 def area(counts: Sequence[int], highest: int) -> str:
     """Like `line`, but draw the area below the line."""
     return f"{line(counts, highest)}V{HEIGHT}H0.5z" if counts else ""
-
-
-def last_point(counts: Sequence[int], highest: int) -> str:
-    """Like `line`, but draw only its end. With round line caps, this is a dot."""
-    return f"{line(counts, highest, len(counts) - 1)}h0" if counts else ""
 
 
 def label_positions(count: int) -> Mapping[int, float]:

@@ -198,7 +198,7 @@ class Clicks:
             "previous": chart.line(previous, scale) if self.previous_total else "",
             "complete": chart.line(counts[:complete], scale),
             "current": "" if self.has_ended else chart.line(counts, scale, start=max(0, complete - 1)),
-            "dot": "" if self.has_ended else chart.last_point(counts, scale),
+            "dot": "" if self.has_ended else chart.line(counts, scale, start=len(counts) - 1),
         }
 
     @property

@@ -53,13 +53,14 @@ def readable_url(url: str) -> str:
 def short_target(url: str, shown_tags: Collection[str]) -> str:
     """Return a target for a list. If its query has only UTM parameters, show their values without their names.
 
-    Values that are already shown as tags are left out.
+    Values that are already shown as a tag or in the path are left out.
     """
     url = _USUAL_PREFIX.sub("", url)
     address, _, query = url.partition("?")
     if _CAMPAIGN_QUERY.fullmatch(query):
         values = (part.partition("=")[2].replace("%20", " ") for part in query.split("&"))
-        return readable_url(" · ".join((address, *(value for value in values if value not in shown_tags))))
+        shown = {*shown_tags, *address.split("/")}
+        return readable_url(" · ".join((address, *(value for value in values if value not in shown))))
     return readable_url(url)
 
 

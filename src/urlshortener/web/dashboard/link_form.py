@@ -4,7 +4,6 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from datetime import datetime, time, timedelta, tzinfo
 from typing import Any
-from urllib.parse import parse_qsl
 
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
@@ -27,14 +26,14 @@ _LABELS = {
     "starts_at": Message("The start"),
     "expires_at": Message("The end"),
 }
-_TAG_BOXES = {"campaign_tag": "utm_campaign", "source_tag": "utm_source"}  # each turns a parameter into a tag
+_TAG_CHECKBOXES = {"campaign_tag": "utm_campaign", "source_tag": "utm_source"}  # each turns a parameter into a tag
 
 FORWARD_QUERY_LABELS = {
     IF_NONE: Message("Pass on if the page has none"),
     MERGE: Message("Always pass on"),
     NEVER: Message("Never pass on"),
 }
-NEW_LINK_FIELDS = ("url", "code", "title", "tags", "note", "expires_at", "reuse", *_TAG_BOXES, *PARAMETERS)
+NEW_LINK_FIELDS = ("url", "code", "title", "tags", "note", "expires_at", "reuse", *_TAG_CHECKBOXES, *PARAMETERS)
 EMPTY_FORM = {"campaign_tag": "on"}
 
 
@@ -53,7 +52,7 @@ def read_new_link(form: Mapping[str, str]) -> NewLink:
 
 def _tags_of(form: Mapping[str, str]) -> list[str]:
     """Return the tags in the form, and the campaign parameters that are to become tags."""
-    added = (_as_tag(form.get(parameter, "")) for box, parameter in _TAG_BOXES.items() if form.get(box))
+    added = (_as_tag(form.get(parameter, "")) for box, parameter in _TAG_CHECKBOXES.items() if form.get(box))
     return [*split_tags(form.get("tags", "")), *filter(None, added)]
 
 
@@ -70,15 +69,17 @@ def target_of(form: Mapping[str, str]) -> str:
     return add_parameters(with_scheme(form.get("url", "")), form)
 
 
-def similar_link_form(link: Link) -> dict[str, str]:
-    """The fields of the form for a new link with the same target, campaign parameters, title and tags.
+def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]:
+    """The fields of the form for a new link with the same target, campaign parameters, title, tags and last day.
 
     The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters.
     """
     url, parameters = split_parameters(link.target)
     campaign, source = _as_tag(parameters.get("utm_campaign", "")), _as_tag(parameters.get("utm_source", ""))
+    end = link.expires_at if link.expires_at and link.expires_at > now else None
     return {
         "url": url,
+        "expires_at": _time_fields("expires_at", end, zone)["expires_at"],
         "title": " ".join((link.title or "").splitlines()),
         "tags": ", ".join(tag for tag in link.tags if tag not in (campaign, source)),
         "campaign_tag": "on" if not campaign or campaign in link.tags else "",
@@ -122,12 +123,10 @@ def read_changes(form: Mapping[str, str]) -> Change:
     }
     values = {name: read(form.get(name, "")) for name, read in readers.items() if _is_edited(form, name)}
     for name in ("starts_at", "expires_at"):
-        if form.get("remove_dates"):
-            values[name] = None
-        elif _is_edited(form, name) or _is_edited(form, f"{name}_time"):
+        if _is_edited(form, name) or _is_edited(form, f"{name}_time"):
             values[name] = _read_time(form, name)
-    if form.get("add_parameters"):
-        values["url"] = add_parameters(with_scheme(form.get("url", "")), dict(parse_qsl(form["add_parameters"])))
+        elif form.get("remove_dates"):
+            values[name] = None
     return Change(target=values.pop("url", UNCHANGED), **values)
 
 

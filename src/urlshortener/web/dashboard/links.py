@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from urllib.parse import parse_qsl, urlencode
 
@@ -53,7 +54,7 @@ from urlshortener.web.dashboard.render import (
     redirect,
     render,
 )
-from urlshortener.web.dashboard.utm_parameters import PARAMETERS, Campaigns, removed_parameters
+from urlshortener.web.dashboard.utm_parameters import PARAMETERS, Campaigns, removed_parameters, restore_parameters
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
@@ -87,7 +88,8 @@ class LinkPages:
         The query parameter `like` has the code of a link with which to fill the form.
         """
         existing = await self._find_link(request, principal, "like")
-        return await self._list_page(request, principal, similar_link_form(existing) if existing else EMPTY_FORM)
+        form = similar_link_form(existing, reader_zone(request), self._now()) if existing else EMPTY_FORM
+        return await self._list_page(request, principal, form)
 
     async def create(self, request: Request, principal: Principal) -> Response:
         """Create a link. After an error, show the form again with everything that was typed.
@@ -145,6 +147,8 @@ class LinkPages:
             return redirect(url)
         try:
             change = read_changes(form)
+            if "restore_parameters" in form:
+                change = await self._with_removed_parameters(principal, link, change)
             if change != Change():
                 await self._links.update(principal, link.code, change, own_hosts)
         except NotFound:
@@ -188,6 +192,11 @@ class LinkPages:
             )
         return response
 
+    async def _with_removed_parameters(self, principal: Principal, link: Link, change: Change) -> Change:
+        history = await self._links.history(principal, link.code, _MAX_CHANGES)
+        target = change.target if isinstance(change.target, str) else link.target
+        return replace(change, target=restore_parameters(target, removed_parameters(history.changes, self._now())))
+
     async def _list_page(
         self,
         request: Request,
@@ -223,7 +232,7 @@ class LinkPages:
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
-            search_limit=view.selection.scanned_links if page.skips_older_links else None,
+            search_limit=view.selection.scan_limit if page.skips_older_links else None,
             counts=counts,
             view=view,
             states=STATES,
@@ -294,7 +303,7 @@ class LinkPages:
             form={**dict.fromkeys(fields, ""), **form},
             errors=error_messages(error, fields),
             is_saved="saved" in request.query_params,
-            removed_parameters=removed_parameters(history.changes),
+            removed_parameters=removed_parameters(history.changes, self._now()),
             is_unreadable="unreadable" in request.query_params,
             qr_style=read_style(request),
             clicks=part,

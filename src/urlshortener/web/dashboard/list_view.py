@@ -19,12 +19,12 @@ from urlshortener.links.selection import (
     CHANGED,
     CLICKS,
     CREATED,
+    DEFAULT_SCAN_LIMIT,
     DELETED,
     DISABLED,
     EXPIRED,
     LAST_CLICK,
     MIN_SEARCH_LENGTH,
-    SCANNED_LINKS,
     SCHEDULED,
     LinkFilter,
     normalise_search,
@@ -34,7 +34,7 @@ from urlshortener.links.target_url import normalise_domain
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
 
-_MAX_SCANNED_LINKS = 50_000  # a search in a million links would keep all other searches waiting for seconds
+_MAX_SCAN_LIMIT = 50_000  # a search in a million links would keep all other searches waiting for seconds
 _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
@@ -139,7 +139,7 @@ class ListView:
         return LinkFilter(
             text="" if self.short_text else self.q,
             short_text=self.short_text,
-            scanned_links=_MAX_SCANNED_LINKS if self.short_text and self.older else SCANNED_LINKS,
+            scan_limit=_MAX_SCAN_LIMIT if self.short_text and self.older else DEFAULT_SCAN_LIMIT,
             by_words=self._is_by_words,
             tag=self.tag or None,
             domain=self.domain or None,

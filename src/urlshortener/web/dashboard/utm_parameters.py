@@ -26,6 +26,7 @@ _SEARCHED_LINKS = 100
 _MAX_CAMPAIGNS = 6
 _MAX_AGE = timedelta(minutes=1)
 _MAX_SECONDS = 0.5
+_RESTORE_PERIOD = timedelta(days=1)  # after that, parameters were probably removed on purpose
 
 
 class Campaigns:
@@ -62,10 +63,23 @@ def parameters_of(url: str) -> dict[str, str]:
     return {name: value for name, value in parse_qsl(urlsplit(url).query) if name in PARAMETERS}
 
 
-def removed_parameters(changes: Sequence[LinkChange]) -> Mapping[str, str]:
-    """Return the campaign parameters of the old target if the latest change replaced it with a target without any."""
-    old, new = changes[0].fields.get("target", ("", "")) if changes else ("", "")
-    return {} if parameters_of(new) else parameters_of(old)
+def removed_parameters(changes: Sequence[LinkChange], now: datetime) -> Sequence[str]:
+    """Return the `utm_*` parts of the previous target's query, if it was recently replaced by a target without any."""
+    change = next((change for change in changes if "target" in change.fields), None)
+    if change is None or now - change.changed_at > _RESTORE_PERIOD:
+        return []
+    old, new = change.fields["target"]
+    return [] if _utm_parts(new) else _utm_parts(old)
+
+
+def restore_parameters(url: str, parts: Sequence[str]) -> str:
+    """Add the result of `removed_parameters` to a URL, unless the URL has campaign parameters of its own."""
+    return _replace_parameters(url, (), parts) if parts and not _utm_parts(url) else url
+
+
+def _utm_parts(url: str) -> list[str]:
+    query = url.partition("#")[0].partition("?")[2]
+    return [part for part in query.split("&") if part.startswith("utm_")]
 
 
 def add_parameters(url: str, form: Mapping[str, str]) -> str:
