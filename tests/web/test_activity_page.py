@@ -7,7 +7,7 @@ import pytest
 
 from tests.web.conftest import API_KEY, Links
 from tests.web.test_clicks_pages import follow
-from tests.web.test_dashboard import found, save, shorten, text_of
+from tests.web.test_dashboard import found, save, settings_form, shorten, text_of
 from tests.web.test_people_pages import ANA, sign_in
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
@@ -25,13 +25,15 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     await browser.post("/ui/sign-in", data={"key": API_KEY})
     url = follow(await browser.get("/ui/people"), "Activity")
     [ana] = await people.list(ADMIN)
-    await people.remove(ADMIN, ana.id)
+    removed = await browser.post("/ui/people", data={"remove": str(ana.id), "confirmed": "yes"}, follow_redirects=True)
+    assert follow(removed, "Activity") == url
 
     page = await browser.get(url)
     assert f"cat {ANA} changed the target from https://example.com/ to https://evil.example/" in text_of(page)
+    assert "Recently created links bird" in text_of(page)
     assert "Mine" not in page.text
     assert "Restore dog" in (await browser.get(follow(page, r"dog \(deleted\)"))).text
-    created = httpx.URL(follow(page, "Show the links created by this person or key"))
+    created = httpx.URL(follow(page, "Show all their links"))
     assert await found(browser, **created.params) == ["bird"]
 
 
@@ -43,6 +45,19 @@ async def test_each_key_leads_to_its_activity(browser: httpx.AsyncClient, api_ke
     assert principal is not None
     await links.service.delete(principal, "cat")
     assert "key News & more deleted the link" in text_of(await browser.get(follow(keys, "Activity")))
+
+
+async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", url="https://evil.example/")
+    await save(browser, "cat", title="Cat")
+    url = follow(await browser.get("/ui/activity?name=admin"), "Restore the old target…")
+    form = await settings_form(browser, url.removeprefix("/ui/links/"))
+    assert (await links.service.get(ADMIN, "cat")).target == "https://evil.example/"
+    for version in ("0", "3", "99", "x"):
+        assert (await settings_form(browser, f"cat?revert={version}"))["url"] == "https://evil.example/"
+    await browser.post("/ui/links/cat", data=form)
+    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
 
 
 async def test_long_texts_do_not_hide_a_new_url(browser: httpx.AsyncClient) -> None:

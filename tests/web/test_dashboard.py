@@ -283,6 +283,7 @@ async def test_a_short_search_can_be_extended_to_older_links(
     text = text_of(await browser.get("/ui?q=Q4&older=yes"))
     assert ("were searched" in text) == (max_links == 2)
     assert "Search older links too" not in text
+    assert 'name="older" value="yes"' in (await browser.get("/ui?q=Q4&older=yes")).text, "sorting must keep it"
     assert "second" in (await browser.get("/ui/links.csv?q=Q4&older=yes")).text
 
 

@@ -354,3 +354,8 @@ async def test_saving_a_link_shows_its_state(browser: httpx.AsyncClient) -> None
     await shorten(browser, "https://example.com/", code="cat")
     page = text_of(await browser.post("/ui/links/cat", data={"shown_enabled": "on"}, follow_redirects=True))
     assert "Saved. disabled Target: https://example.com/" in page
+
+
+async def test_the_list_does_not_repeat_campaign_values(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/sale?utm_source=a&utm_medium=b&utm_campaign=sale", tags="a")
+    assert "<span>example.com/sale · b</span>" in (await browser.get("/ui")).text

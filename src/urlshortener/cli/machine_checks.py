@@ -55,7 +55,10 @@ async def check_backup(settings: Settings) -> list[Finding]:
     if {settings.links_url.scheme, settings.stats_url.scheme} != {"sqlite"} or not backends.links_exist(settings):
         return []
     subject, time = Message("backup"), await asyncio.to_thread(last_backup, settings)
-    advice = Message("Run `urlshortener backup --keep 14 FOLDER` every day, and copy the folder to another machine.")
+    advice = Message(
+        "Run `urlshortener backup --keep 14 FOLDER` every day, and copy the folder to another machine. "
+        "docs/one-server.md has a systemd timer for this."
+    )
     if time is None:
         return [note(subject, Message("none recorded; backups made with other tools are not detected"), advice)]
     age = utc_now() - time

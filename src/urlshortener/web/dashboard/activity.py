@@ -1,4 +1,4 @@
-"""The page "Activity": shows admins which links a person or an API key has changed."""
+"""The page "Activity": shows admins which links a person or an API key has created or changed."""
 
 import re
 from datetime import UTC, datetime
@@ -8,12 +8,14 @@ from starlette.responses import Response
 
 from urlshortener.link_key import is_link_key
 from urlshortener.links.history import ChangeCursor
+from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.change_descriptions import describe
 from urlshortener.web.dashboard.render import reader_zone, render
 
 _CHANGES_ON_A_PAGE = 15
+_CREATED_LINKS = 5
 _MAX_NAME_LENGTH = 320
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 
@@ -25,14 +27,18 @@ class ActivityPage:
         self._links = links
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show the changes made by the person or key in the query parameter `name`, newest first."""
-        name = request.query_params.get("name", "").strip()[:_MAX_NAME_LENGTH]
+        """Show the latest links and changes of the person or key in the query parameter `name`."""
+        name = request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
+        if not name:
+            return await render("activity.html", name="")
+        created = await self._links.list(principal, _CREATED_LINKS, selection=LinkFilter(created_by=name))
         before = _parse_cursor(request.query_params.get("before", ""))
-        found = await self._links.activity(principal, name, _CHANGES_ON_A_PAGE + 1, before) if name else []
+        found = await self._links.activity(principal, name, _CHANGES_ON_A_PAGE + 1, before)
         entries = found[:_CHANGES_ON_A_PAGE]
         return await render(
             "activity.html",
             name=name,
+            created=created,
             entries=entries,
             is_first_page=before is None,
             next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,

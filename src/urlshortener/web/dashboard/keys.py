@@ -3,6 +3,7 @@
 import shlex
 from collections.abc import Callable, Mapping
 from datetime import datetime
+from urllib.parse import urlencode
 from uuid import UUID
 
 from starlette.requests import Request
@@ -58,7 +59,7 @@ class KeyPages:
             consequence = Message("Programs that use this key will stop working.")
             return await ask_to_confirm(KEYS, {"revoke": key_id}, question, consequence, Message("Revoke"))
         await self._keys.revoke(principal, key_id)
-        return redirect(f"{KEYS}?revoked=1")
+        return redirect(f"{KEYS}?{urlencode({'revoked': key.principal_name})}" if key else KEYS)
 
     async def _page(
         self,
@@ -75,7 +76,7 @@ class KeyPages:
             form={"name": "", "end": "", "role": Role.EDITOR, **form},
             errors=error_messages(error, ("name", "role", "end")),
             secret=secret,
-            is_revoked="revoked" in request.query_params,
+            revoked=request.query_params.get("revoked", ""),
             keys=await self._keys.list(principal),
             roles=_ROLES,
             origin=self._public_url.of(request.scope),

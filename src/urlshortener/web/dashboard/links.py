@@ -1,6 +1,7 @@
 """The pages on which links are created, found, viewed and changed."""
 
 import asyncio
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -127,12 +128,18 @@ class LinkPages:
         return await self._list_page(request, principal, EMPTY_FORM, failed=failed)
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show the clicks and the settings of a link, or send its clicks as a CSV file."""
+        """Show the clicks and the settings of a link, or send its clicks as a CSV file.
+
+        If the query parameter `revert` has the version of a change, the form contains the target before that change.
+        """
         link = await self._links.get(principal, request.path_params["code"])
         if content := request.query_params.get("csv"):
             view = self._view(request, link)
             return await self._clicks.download(view, link.code, link.code, content, reader_zone(request))
-        return await self._link_page(request, principal, link, settings_form(link, reader_zone(request)))
+        form = settings_form(link, reader_zone(request))
+        if re.fullmatch("[0-9]{1,9}", version := request.query_params.get("revert", "")):
+            form["url"] = await self._target_before(principal, link, int(version))
+        return await self._link_page(request, principal, link, form)
 
     async def update(self, request: Request, principal: Principal) -> Response:
         """Change the settings of a link, or only enable, disable or delete it."""
@@ -191,6 +198,12 @@ class LinkPages:
                 "inline", "attachment", 1
             )
         return response
+
+    async def _target_before(self, principal: Principal, link: Link, version: int) -> str:
+        """Return the target that a change replaced, or else the current one."""
+        history = await self._links.history(principal, link.code, 1, before=version + 1)
+        changes = (change for change in history.changes if change.version == version and "target" in change.fields)
+        return next((change.fields["target"][0] for change in changes), link.target)
 
     async def _with_removed_parameters(self, principal: Principal, link: Link, change: Change) -> Change:
         history = await self._links.history(principal, link.code, _MAX_CHANGES)

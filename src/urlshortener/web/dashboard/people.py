@@ -1,6 +1,7 @@
 """The page on which admins invite people, change their roles and remove them."""
 
 from collections.abc import Mapping
+from urllib.parse import urlencode
 from uuid import UUID
 
 from starlette.requests import Request
@@ -35,7 +36,7 @@ class PeoplePages:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show all people, and a form to invite one."""
         query = request.query_params
-        return await self._page(principal, {}, saved=query.get("saved", ""), is_removed="removed" in query)
+        return await self._page(principal, {}, saved=query.get("saved", ""), removed=query.get("removed", ""))
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Invite or remove a person, or change their role."""
@@ -73,7 +74,7 @@ class PeoplePages:
             )
             return await ask_to_confirm(PEOPLE, {"remove": person_id}, question, consequence, Message("Remove"))
         await self._people.remove(principal, person_id)
-        return redirect(f"{PEOPLE}?removed=1")
+        return redirect(f"{PEOPLE}?{urlencode({'removed': person.email})}" if person else PEOPLE)
 
     async def _change_role(self, principal: Principal, person_id: UUID, role: Role, *, is_confirmed: bool) -> Response:
         person = await self._find(principal, person_id)
@@ -101,7 +102,7 @@ class PeoplePages:
         *,
         error: InvalidRequest | None = None,
         saved: str = "",  # the id of a person whose role has been changed
-        is_removed: bool = False,
+        removed: str = "",  # the e-mail address of a person who has just been removed
         invited_again: str = "",  # the e-mail address of a known person who has just been invited
     ) -> Response:
         people = await self._people.list(principal)
@@ -112,7 +113,7 @@ class PeoplePages:
             link=link,
             invited=invited,
             saved=saved,
-            is_removed=is_removed,
+            removed=removed,
             has_old_password=any(person.has_password for person in people if person.email == invited_again),
             people=people,
             roles=_ROLES,
