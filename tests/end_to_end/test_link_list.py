@@ -247,7 +247,7 @@ def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system:
         open_list(page, system, 1).first.get_by_role("checkbox").check()
         page.get_by_label("Tag", exact=True).fill("not wanted")
         page.get_by_text("QR codes and expiry").click()
-        page.get_by_label("Last day").fill("2099-01-01")
+        page.get_by_label("Last day", exact=True).fill("2099-01-01")
         page.get_by_label("Last day").press("Enter")
         expect(page.get_by_text("Changed the last day of 1 link.")).to_be_visible()
 

@@ -59,8 +59,9 @@ def add_history_and_clicks(system: System, code: str) -> int:
     """Change a link often, and follow it from many sources and countries. Return the number of clicks."""
     rng, clicks = random.Random(0), 300
     with httpx.Client(base_url=system.shortener, timeout=10) as client:
-        for _ in range(40):
-            change = {"url": f"https://example.com/{rng.randbytes(100).hex()}"}
+        for query in ["?utm_source=poster", ""] * 20:  # the page then offers to restore the parameter
+            url = f"https://example.com/{rng.randbytes(100).hex()}{query}"
+            change = {"url": url, "expires_at": "2099-01-01T00:00:00Z"}
             client.patch(f"/api/v1/urls/{code}", json=change, headers=WITH_KEY).raise_for_status()
         for number in range(clicks):
             headers = {

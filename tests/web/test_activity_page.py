@@ -5,12 +5,13 @@ import re
 import httpx
 import pytest
 
-from tests.web.conftest import API_KEY, Links
+from tests.web.conftest import API_KEY, Clock, Links
 from tests.web.test_clicks_pages import follow
 from tests.web.test_dashboard import found, save, settings_form, shorten, text_of
 from tests.web.test_people_pages import ANA, sign_in
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
+from urlshortener.accounts.sessions import Sessions
 from urlshortener.principal import ADMIN, Role
 
 
@@ -37,11 +38,13 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     assert await found(browser, **created.params) == ["bird"]
 
 
-async def test_each_key_leads_to_its_activity(browser: httpx.AsyncClient, api_keys: ApiKeys, links: Links) -> None:
+async def test_each_key_leads_to_its_activity(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock, links: Links
+) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     keys = await browser.post("/ui/keys", data={"name": "News & more", "role": "editor"})
     [secret] = re.findall('<code class="short">(.*?)</code>', keys.text)
-    principal = await api_keys.find(secret)
+    principal = await ApiKeys(sessions._database, clock).find(secret)
     assert principal is not None
     await links.service.delete(principal, "cat")
     assert "key News & more deleted the link" in text_of(await browser.get(follow(keys, "Activity")))
@@ -58,6 +61,11 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
         assert (await settings_form(browser, f"cat?revert={version}"))["url"] == "https://evil.example/"
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
+
+
+async def test_an_unknown_name_stays_in_the_form(browser: httpx.AsyncClient) -> None:
+    assert 'name="name" value=""' in (await browser.get("/ui/activity")).text
+    assert 'name="name" value="nobody"' in (await browser.get("/ui/activity?name=nobody")).text
 
 
 async def test_long_texts_do_not_hide_a_new_url(browser: httpx.AsyncClient) -> None:

@@ -78,7 +78,7 @@ async def test_the_list_of_tags_says_if_a_tag_has_no_numbers(
 
 async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch) -> None:
     def names(page: httpx.Response) -> list[str]:
-        return [html.unescape(name) for name in re.findall('<a href="/ui/tags/[^"]+">([^<]+)', page.text)]
+        return [html.unescape(name) for name in re.findall('"row"><a href="/ui/tags/[^"]+">([^<]+)', page.text)]
 
     assert "No link has a tag yet." in text_of(await browser.get("/ui/tags"))
     monkeypatch.setattr(group_pages, "_TAGS_ON_A_PAGE", 2)

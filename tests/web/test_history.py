@@ -139,13 +139,13 @@ async def test_the_graph_marks_days_on_which_the_target_changed(
     assert ("Vertical lines" in text_of(page)) == bool(mark)
 
 
-async def test_the_page_shows_ten_changes_at_a_time(browser: httpx.AsyncClient, links: Links) -> None:
+async def test_the_page_shows_six_changes_at_a_time(browser: httpx.AsyncClient, links: Links) -> None:
     await links.service.create(ADMIN, NewLink("https://example.com/", "cat"), HOSTS)
-    for number in range(12):
+    for number in range(8):
         await links.service.update(ADMIN, "cat", Change(title=str(number)), HOSTS)
     latest = await browser.get("/ui/links/cat?changes=nonsense")
     (url,) = re.findall('href="([^"]*)">Earlier changes', latest.text)
     earlier = await browser.get(html.unescape(url))
-    assert re.findall(r"to “(\d+)”", latest.text) == [str(number) for number in range(11, 1, -1)]
+    assert re.findall(r"to “(\d+)”", latest.text) == [str(number) for number in range(7, 1, -1)]
     assert re.findall(r"to “(\d+)”", earlier.text) == ["1", "0"]
     assert "Earlier changes" not in earlier.text

@@ -47,6 +47,13 @@ async def test_removed_parameters_are_offered_for_a_day(browser: httpx.AsyncClie
     assert not await offers_parameters(browser)
 
 
+async def test_the_parameters_of_a_reverted_change_are_not_offered(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", url="https://evil.example/?utm_source=evil")
+    await save(browser, "cat", url="https://example.com/")
+    assert not await offers_parameters(browser)
+
+
 async def test_restoring_parameters_does_not_undo_a_later_change(browser: httpx.AsyncClient, links: Links) -> None:
     await replace_target(browser)
     outdated = await settings_form(browser, "cat")
@@ -86,10 +93,10 @@ async def test_an_invalid_last_day_stays_in_the_form(browser: httpx.AsyncClient,
 
 async def test_one_checkbox_removes_the_start_and_the_end(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
-    await save(browser, "cat", starts_at="2030-01-01", expires_at="2030-01-15")
+    await save(browser, "cat", starts_at="2030-01-01", starts_at_time="10:00", expires_at="2030-01-15")
     text = text_of(await browser.get("/ui/links/cat"))
     assert "scheduled from Jan 1, 2030" in text and "set the end to Jan 15, 2030" in text
-    await save(browser, "cat", remove_dates="on")
+    await save(browser, "cat", remove_dates="on", starts_at_time="")
     link = await links.service.get(ADMIN, "cat")
     assert (link.starts_at, link.expires_at) == (None, None)
 

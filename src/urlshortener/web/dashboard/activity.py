@@ -15,7 +15,7 @@ from urlshortener.web.dashboard.change_descriptions import describe
 from urlshortener.web.dashboard.render import reader_zone, render
 
 _CHANGES_ON_A_PAGE = 15
-_CREATED_LINKS = 5
+_MAX_RECENT_LINKS = 5
 _MAX_NAME_LENGTH = 320
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 
@@ -31,7 +31,7 @@ class ActivityPage:
         name = request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
         if not name:
             return await render("activity.html", name="")
-        created = await self._links.list(principal, _CREATED_LINKS, selection=LinkFilter(created_by=name))
+        created = await self._links.list(principal, _MAX_RECENT_LINKS, selection=LinkFilter(created_by=name))
         before = _parse_cursor(request.query_params.get("before", ""))
         found = await self._links.activity(principal, name, _CHANGES_ON_A_PAGE + 1, before)
         entries = found[:_CHANGES_ON_A_PAGE]

@@ -123,10 +123,10 @@ def read_changes(form: Mapping[str, str]) -> Change:
     }
     values = {name: read(form.get(name, "")) for name, read in readers.items() if _is_edited(form, name)}
     for name in ("starts_at", "expires_at"):
-        if _is_edited(form, name) or _is_edited(form, f"{name}_time"):
-            values[name] = _read_time(form, name)
-        elif form.get("remove_dates"):
+        if form.get("remove_dates") and not _is_edited(form, name):  # a newly typed date is kept
             values[name] = None
+        elif _is_edited(form, name) or _is_edited(form, f"{name}_time"):
+            values[name] = _read_time(form, name)
     return Change(target=values.pop("url", UNCHANGED), **values)
 
 

@@ -62,7 +62,7 @@ from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
-_MAX_CHANGES = 100  # the page shows ten at a time, and the graph marks target changes
+_MAX_CHANGES = 100  # the page shows six at a time, and the graph marks target changes
 
 
 class LinkPages:
@@ -155,7 +155,7 @@ class LinkPages:
         try:
             change = read_changes(form)
             if "restore_parameters" in form:
-                change = await self._with_removed_parameters(principal, link, change)
+                change = await self._with_restored_parameters(principal, link, change)
             if change != Change():
                 await self._links.update(principal, link.code, change, own_hosts)
         except NotFound:
@@ -205,7 +205,7 @@ class LinkPages:
         changes = (change for change in history.changes if change.version == version and "target" in change.fields)
         return next((change.fields["target"][0] for change in changes), link.target)
 
-    async def _with_removed_parameters(self, principal: Principal, link: Link, change: Change) -> Change:
+    async def _with_restored_parameters(self, principal: Principal, link: Link, change: Change) -> Change:
         history = await self._links.history(principal, link.code, _MAX_CHANGES)
         target = change.target if isinstance(change.target, str) else link.target
         return replace(change, target=restore_parameters(target, removed_parameters(history.changes, self._now())))

@@ -26,7 +26,7 @@ _SEARCHED_LINKS = 100
 _MAX_CAMPAIGNS = 6
 _MAX_AGE = timedelta(minutes=1)
 _MAX_SECONDS = 0.5
-_RESTORE_PERIOD = timedelta(days=1)  # after that, parameters were probably removed on purpose
+_RESTORE_WINDOW = timedelta(days=1)  # after that, parameters were probably removed on purpose
 
 
 class Campaigns:
@@ -65,11 +65,12 @@ def parameters_of(url: str) -> dict[str, str]:
 
 def removed_parameters(changes: Sequence[LinkChange], now: datetime) -> Sequence[str]:
     """Return the `utm_*` parts of the previous target's query, if it was recently replaced by a target without any."""
-    change = next((change for change in changes if "target" in change.fields), None)
-    if change is None or now - change.changed_at > _RESTORE_PERIOD:
+    target_changes = [change for change in changes if "target" in change.fields]
+    if not target_changes or now - target_changes[0].changed_at > _RESTORE_WINDOW:
         return []
-    old, new = change.fields["target"]
-    return [] if _utm_parts(new) else _utm_parts(old)
+    old, new = target_changes[0].fields["target"]
+    is_reverted = any(change.fields["target"][0] == new for change in target_changes)
+    return [] if is_reverted or _utm_parts(new) else _utm_parts(old)
 
 
 def restore_parameters(url: str, parts: Sequence[str]) -> str:
