@@ -248,7 +248,7 @@ def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system:
         page.get_by_label("Tag", exact=True).fill("not wanted")
         page.get_by_text("QR codes and expiry").click()
         page.get_by_label("Last day", exact=True).fill("2099-01-01")
-        page.get_by_label("Last day").press("Enter")
+        page.get_by_label("Last day", exact=True).press("Enter")
         expect(page.get_by_text("Changed the last day of 1 link.")).to_be_visible()
 
 
