@@ -6,7 +6,7 @@ import re
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
-from playwright.sync_api import Browser, Locator, Page, Request, expect
+from playwright.sync_api import Browser, Locator, Page, Request, Route, expect
 
 from tests.end_to_end.systems import API_KEY, System
 from tests.local_servers.ports import free_port
@@ -341,19 +341,21 @@ def test_the_form_keeps_its_input_after_an_invalid_url(chromium: Browser, system
 
 
 def test_an_outage_shows_an_error_and_keeps_the_page(chromium: Browser, system: System) -> None:
+    outcomes: list[Callable[[Route], None]] = [
+        Route.abort,
+        lambda route: route.fulfill(status=503, json={"detail": "The database does not answer."}),
+        Route.continue_,
+    ]
     with new_page(chromium, has_errors=True) as page:
+        # Set up before the page loads, because a change of the network settings may miss the next request.
+        page.route("**/ui", lambda route: outcomes.pop(0)(route) if route.request.post_data else route.continue_())
         sign_in(page, system)
         page.get_by_label("Shorten a link").fill(TARGET)
-        page.context.set_offline(True)
         page.keyboard.press("Enter")
         expect(page.get_by_role("alert")).to_have_text("The service cannot be reached. Try again.")
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
-        page.context.set_offline(False)
-        answer = {"status": 503, "json": {"detail": "The database does not answer."}}
-        page.route("**/ui", lambda route: route.fulfill(**answer))
         page.keyboard.press("Enter")
         expect(page.get_by_role("alert")).to_have_text("The database does not answer.")
-        page.unroute("**/ui")
         page.keyboard.press("Enter")
         expect(page.get_by_label("New link")).to_be_visible()
 

@@ -18,13 +18,13 @@ def open_list(page: Page, system: System, links: int) -> Any:
     for _ in range(links):
         shorten(page)
     page.goto(f"{pages_of(system)}/ui")
+    expect(page.get_by_label("Shorten a link")).to_be_focused()  # autofocus may come after the load event
     return page.get_by_label("Links", exact=True).get_by_role("listitem")
 
 
 def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
     with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
         rows = open_list(page, system, 2)
-        expect(page.get_by_label("Shorten a link")).to_be_focused()
         page.keyboard.press("/")
         expect(page.get_by_label("Search")).to_be_focused()
         page.keyboard.press("Escape")
@@ -144,6 +144,7 @@ def test_the_keyboard_shortcuts_are_listed_and_can_be_switched_off(chromium: Bro
         page.keyboard.press("n")
         expect(page.get_by_label("Shorten a link")).not_to_be_focused()
         page.reload()
+        expect(page.get_by_label("Shorten a link")).to_be_focused()
         page.get_by_label("Shorten a link").blur()
         page.keyboard.press("?")
         expect(page.get_by_role("dialog")).to_be_hidden()
