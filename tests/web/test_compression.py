@@ -36,3 +36,10 @@ async def test_pages_are_compressed_only_for_clients_that_accept_it(browser: htt
 async def test_updates_of_a_page_are_not_compressed(browser: httpx.AsyncClient) -> None:
     update = await browser.get("/ui/clicks", headers={"Sec-Fetch-Site": "same-origin", "HX-Request": "true"})
     assert update.text and "Content-Encoding" not in update.headers
+
+
+async def test_a_qr_code_is_compressed_as_svg_but_not_as_png(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    svg = await browser.get("/ui/qr/cat.svg", headers={"Sec-Fetch-Site": "same-origin"})
+    assert int(svg.headers["content-length"]) < len(svg.content) / 2
+    assert "content-encoding" not in (await browser.get("/ui/qr/cat.png")).raise_for_status().headers

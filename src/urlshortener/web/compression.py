@@ -1,4 +1,4 @@
-"""Compresses HTML pages with gzip.
+"""Compresses HTML pages and SVG images with gzip.
 
 gzip replaces repeated text with references. If a page contains a secret and text from an attacker, its size therefore
 shows whether they match (BREACH). Where another site may have chosen the URL, private pages are compressed without
@@ -23,11 +23,11 @@ def accepts_gzip(request: Request) -> bool:
 
 
 async def compress_page(request: Request, response: Response, *, always_fully: bool = False) -> Response:
-    """Compress the response if it is a page and the client accepts gzip. Return the same response.
+    """Compress the response if it is HTML or SVG and the client accepts gzip. Return the same response.
 
     Set `always_fully` if BREACH would reveal nothing new about the page.
     """
-    if not isinstance(response, HTMLResponse):
+    if not isinstance(response, HTMLResponse) and response.media_type != "image/svg+xml":
         return response
     response.headers.add_vary_header("Accept-Encoding")
     if not response.body or not accepts_gzip(request):
