@@ -438,3 +438,21 @@ def test_the_keyboard_returns_to_the_same_row_after_an_action(chromium: Browser,
         for key in ("/", "ArrowDown"):
             page.keyboard.press(key)
         expect(rows.first.get_by_role("link").first).to_be_focused()
+
+
+@pytest.mark.parametrize("look", LOOKS)
+def test_the_list_keeps_its_position_after_an_action(chromium: Browser, system: System, look: str) -> None:
+    codes = [create_link(system) for _ in range(26)]
+    read_top = "element => element.getBoundingClientRect().top"
+    with new_page(chromium, **LOOKS[look]) as page:
+        sign_in(page, system)
+        page.get_by_label(f"Select {codes[12]}").check()
+        links = page.locator("#links")
+        top = links.evaluate(read_top)
+        assert top < 0
+        for key, message in (("d", "Disabled 1 link."), ("Delete", f"Deleted {codes[12]}"), ("u", "Restored 1 link.")):
+            page.keyboard.press(key)
+            expect(page.get_by_text(message)).to_be_in_viewport()
+            assert links.evaluate(read_top) == pytest.approx(top, abs=2)
+        page.get_by_role("link", name="Older links").click()
+        expect(page.get_by_role("heading", level=1)).to_be_in_viewport()

@@ -48,6 +48,7 @@ async def test_each_key_leads_to_its_activity(
     assert principal is not None
     await links.service.delete(principal, "cat")
     assert "key News & more deleted the link" in text_of(await browser.get(follow(keys, "Activity")))
+    assert "deleted the link" in text_of(await browser.get("/ui/activity", params={"name": "News & more"}))
 
 
 async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: httpx.AsyncClient, links: Links) -> None:
@@ -61,6 +62,16 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
         assert (await settings_form(browser, f"cat?revert={version}"))["url"] == "https://evil.example/"
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
+
+
+async def test_the_history_offers_editors_each_target_that_differs(browser: httpx.AsyncClient, people: People) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", url="https://other.example/")
+    await save(browser, "cat", url="https://example.com/")
+    [query] = re.findall(r"\?revert=\d+", (await browser.get("/ui/links/cat")).text)
+    assert (await settings_form(browser, f"cat{query}"))["url"] == "https://other.example/"
+    await sign_in(browser, people, Role.VIEWER)
+    assert "revert=" not in (await browser.get("/ui/links/cat")).text
 
 
 async def test_an_unknown_name_stays_in_the_form(browser: httpx.AsyncClient) -> None:

@@ -24,6 +24,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import FIRST_SPACE, Principal, Role
 
 MAX_NAME_LENGTH = 64
+KEY_NAME_PREFIX = "key "  # distinguishes keys from people in the history of links
 _PREFIX = "us_"
 _LENGTH = 40
 _LETTERS = string.ascii_letters + string.digits
@@ -51,7 +52,7 @@ class ApiKey:
     @property
     def principal_name(self) -> str:
         """The name of this key in the history of links."""
-        return f"key {self.name}"
+        return KEY_NAME_PREFIX + self.name
 
     def is_valid(self, now: datetime) -> bool:
         return self.revoked_at is None and (self.expires_at is None or now < self.expires_at)

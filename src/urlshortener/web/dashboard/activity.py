@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from starlette.requests import Request
 from starlette.responses import Response
 
+from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
 from urlshortener.link_key import is_link_key
 from urlshortener.links.history import ChangeCursor
 from urlshortener.links.selection import LinkFilter
@@ -31,6 +32,10 @@ class ActivityPage:
         name = request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
         if not name:
             return await render("activity.html", name="")
+        if not await self._has_activity(principal, name) and await self._has_activity(
+            principal, KEY_NAME_PREFIX + name
+        ):
+            name = KEY_NAME_PREFIX + name
         created = await self._links.list(principal, _MAX_RECENT_LINKS, selection=LinkFilter(created_by=name))
         before = _parse_cursor(request.query_params.get("before", ""))
         found = await self._links.activity(principal, name, _CHANGES_ON_A_PAGE + 1, before)
@@ -45,6 +50,10 @@ class ActivityPage:
             describe=describe,
             zone=reader_zone(request),
         )
+
+    async def _has_activity(self, principal: Principal, name: str) -> bool:
+        has_changes = bool(await self._links.activity(principal, name, 1, None))
+        return has_changes or await self._links.count(principal, LinkFilter(created_by=name), 1) > 0
 
 
 def _format_cursor(cursor: ChangeCursor) -> str:

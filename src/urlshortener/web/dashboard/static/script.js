@@ -410,6 +410,21 @@ document.addEventListener("input", (event) => {
 
 // ---- list of links
 
+// After an action on some links, the list keeps its position in the window.
+const LIST_ACTIONS = "#selected, #restored, .message";
+const listTop = () => document.getElementById("links")?.getBoundingClientRect().top;
+let keptListTop;
+
+document.addEventListener("htmx:beforeSwap", ({ detail }) => {
+  const staysInList = detail.requestConfig.elt.matches(LIST_ACTIONS) && new URL(detail.xhr.responseURL).pathname === "/ui";
+  keptListTop = staysInList && scrollY ? listTop() : undefined;
+  if (staysInList) detail.swapOverride = "innerHTML show:none";
+});
+
+document.addEventListener("htmx:afterSettle", () => {
+  if (keptListTop !== undefined) scrollBy(0, listTop() - keptListTop);
+});
+
 // Downloads are not swapped into the page.
 document.addEventListener("submit", (event) => {
   if ("download" in (event.submitter?.dataset ?? {})) event.stopImmediatePropagation();
@@ -471,7 +486,7 @@ let lastRow = 0;
 
 document.addEventListener("focusin", () => { if (focusedRow() >= 0) lastRow = focusedRow(); });
 document.addEventListener("htmx:beforeSend", ({ detail }) => {
-  if (!detail.elt.matches("#selected, #restored, .message")) lastRow = 0;
+  if (!detail.elt.matches(LIST_ACTIONS)) lastRow = 0;
 });
 
 function goToLink(step) {
