@@ -347,7 +347,7 @@ def test_an_outage_shows_an_error_and_keeps_the_page(chromium: Browser, system: 
         Route.continue_,
     ]
     with new_page(chromium, has_errors=True) as page:
-        # Set up before the page loads, because a change of the network settings may miss the next request.
+        # Set up before the page loads, because a later change may not apply to the next request.
         page.route("**/ui", lambda route: outcomes.pop(0)(route) if route.request.post_data else route.continue_())
         sign_in(page, system)
         page.get_by_label("Shorten a link").fill(TARGET)

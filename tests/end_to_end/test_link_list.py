@@ -454,5 +454,38 @@ def test_the_list_keeps_its_position_after_an_action(chromium: Browser, system: 
             page.keyboard.press(key)
             expect(page.get_by_text(message)).to_be_in_viewport()
             assert links.evaluate(read_top) == pytest.approx(top, abs=2)
+        expect(page.get_by_role("listitem").filter(has_text=codes[12])).to_be_focused()
+        page.keyboard.press("x")
+        expect(page.get_by_text("Restored 1 link.")).not_to_be_in_viewport()
+        page.keyboard.press("/")
+        expect(page.get_by_label("Search")).to_be_in_viewport()
         page.get_by_role("link", name="Older links").click()
         expect(page.get_by_role("heading", level=1)).to_be_in_viewport()
+
+
+def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://old.example/")
+    with new_page(chromium) as page:
+        assert page.request.patch(f"{system.shortener}/api/v1/urls/{code}", data={"url": TARGET}, headers=WITH_KEY).ok
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        restore, field = page.get_by_role("link", name="Restore the old target"), page.get_by_label("Leads to")
+        restore.click()
+        expect(field).to_have_value("https://old.example/")
+        page.wait_for_load_state()
+        page.get_by_role("link", name="30 days").click()
+        expect(field).to_have_value(TARGET)
+        restore.click()
+        page.get_by_text("This is an earlier target").get_by_role("button").click()
+        expect(page.get_by_text("Target: https://old.example/")).to_be_visible()
+
+
+def test_phones_show_less_common_periods_on_request(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{create_link(system)}")
+        year = page.get_by_role("link", name="12 months", exact=True)
+        expect(year).to_be_hidden()
+        page.get_by_text("Other periods").click()
+        year.click()
+        expect(year).to_have_attribute("aria-current", "true")

@@ -64,12 +64,12 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
 
 
-async def test_the_history_offers_editors_each_target_that_differs(browser: httpx.AsyncClient, people: People) -> None:
+async def test_editors_can_restore_earlier_targets(browser: httpx.AsyncClient, people: People) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", url="https://other.example/")
     await save(browser, "cat", url="https://example.com/")
-    [query] = re.findall(r"\?revert=\d+", (await browser.get("/ui/links/cat")).text)
-    assert (await settings_form(browser, f"cat{query}"))["url"] == "https://other.example/"
+    [query] = re.findall(r"revert=\d+", (await browser.get("/ui/links/cat")).text)
+    assert (await settings_form(browser, f"cat?{query}"))["url"] == "https://other.example/"
     await sign_in(browser, people, Role.VIEWER)
     assert "revert=" not in (await browser.get("/ui/links/cat")).text
 

@@ -21,7 +21,7 @@ from urlshortener.errors import StoreUnavailable
 from urlshortener.links.service import LinkService
 from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard import link_counts
-from urlshortener.web.dashboard.link_counts import sparkline
+from urlshortener.web.dashboard.link_counts import LinkCounts, sparkline
 from urlshortener.web.dashboard.utm_parameters import add_parameters, split_parameters
 from urlshortener.web.translation import recent_date
 
@@ -73,6 +73,11 @@ async def test_the_list_appears_without_clicks_if_analytics_is_slow_or_away(
     page = text_of(await browser.get("/ui"))
     assert "The clicks cannot be read at the moment." in page
     assert "cat" in page
+
+
+def test_a_sparkline_does_not_drop_because_today_is_incomplete() -> None:
+    assert LinkCounts(by_day=[8, 9, 1]).sparkline == sparkline([8, 9])
+    assert LinkCounts(by_day=[0, 0, 1]).sparkline == sparkline([0, 0, 1])
 
 
 def test_a_sparkline_has_a_point_for_each_day() -> None:

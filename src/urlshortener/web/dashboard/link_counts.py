@@ -28,8 +28,14 @@ class LinkCounts:
         return sum(self.by_day)
 
     @property
+    def drawn_days(self) -> Sequence[int]:
+        """The counts in the sparkline. Today is left out while it is below yesterday, because it is not complete."""
+        days = self.by_day
+        return days[:-1] if days[:-2] and days[-1] < days[-2] else days
+
+    @property
     def sparkline(self) -> str:
-        return sparkline(self.by_day)
+        return sparkline(self.drawn_days)
 
 
 async def read_counts(

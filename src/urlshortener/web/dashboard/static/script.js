@@ -183,10 +183,12 @@ document.addEventListener("htmx:configRequest", ({ detail }) => {
 // A hidden field contains the saved or initial value of each field, unless that value is empty. See link_form.py.
 const savedField = (field) => field.form.elements[`shown_${field.name}`];
 const textOf = (field) => (field.type === "checkbox" && !field.checked ? "" : field.value);
+// An earlier target is dropped with the notice that explains it, unless it was edited.
+const isSuggested = (field) => "suggested" in field.dataset && field.value === field.defaultValue;
 
 function editedFields(form) {
   const fields = [...document.querySelectorAll(`${form} [name]:not(button, [type=hidden])`)];
-  return fields.filter((field) => textOf(field) !== (savedField(field)?.value ?? ""));
+  return fields.filter((field) => !isSuggested(field) && textOf(field) !== (savedField(field)?.value ?? ""));
 }
 
 const isUnfinished = () => isSendingForm() || Boolean(document.querySelector("form progress[value]"));
@@ -320,7 +322,8 @@ document.addEventListener("htmx:afterSettle", (event) => {
   // With `autofocus`, it would move too early, and Orca would continue to read somewhere else.
   const first = document.querySelector("[data-read-first]");
   if (first) document.activeElement.blur(); // htmx has returned the focus to the form
-  const start = saved ?? first ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
+  const row = keptListTop === undefined ? null : listedLinks()[lastRow];
+  const start = saved ?? first ?? row ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
   const message = document.querySelector("main p[role=alert]") ?? document.querySelector("p.message, #saved")?.firstChild;
   setTimeout(() => { // let the screen reader read the new page first
     if (start && document.activeElement === document.body) {
@@ -411,18 +414,23 @@ document.addEventListener("input", (event) => {
 // ---- list of links
 
 // After an action on some links, the list keeps its position in the window.
-const LIST_ACTIONS = "#selected, #restored, .message";
+const LIST_ACTION_FORMS = "#selected, #restored, .message";
 const listTop = () => document.getElementById("links")?.getBoundingClientRect().top;
 let keptListTop;
 
 document.addEventListener("htmx:beforeSwap", ({ detail }) => {
-  const staysInList = detail.requestConfig.elt.matches(LIST_ACTIONS) && new URL(detail.xhr.responseURL).pathname === "/ui";
+  const staysInList = detail.requestConfig.elt.matches(LIST_ACTION_FORMS) && new URL(detail.xhr.responseURL).pathname === "/ui";
   keptListTop = staysInList && scrollY ? listTop() : undefined;
   if (staysInList) detail.swapOverride = "innerHTML show:none";
 });
 
 document.addEventListener("htmx:afterSettle", () => {
   if (keptListTop !== undefined) scrollBy(0, listTop() - keptListTop);
+});
+
+// The result of an action stays in view until the next selection or search.
+document.addEventListener("input", ({ isTrusted }) => {
+  if (isTrusted) document.querySelector(".message")?.classList.remove("sticky");
 });
 
 // Downloads are not swapped into the page.
@@ -475,18 +483,20 @@ function press(key) {
   if (control.matches("input:not([type=checkbox])")) {
     control.closest("details")?.setAttribute("open", "");
     control.select();
+    control.scrollIntoView({ block: "nearest" });
   } else control.click();
   return true;
 }
 
 // After an action on the list, `j` and `k` return to the row that last had the focus.
 const listedLinks = () => [...document.querySelectorAll(".links li")];
-const focusedRow = () => listedLinks().indexOf(document.activeElement.closest(".links li"));
+// A row itself gets the focus only after an action. That does not count, so that `j` does not skip it.
+const focusedRow = () => listedLinks().indexOf(document.activeElement.closest(".links li:not(:focus)"));
 let lastRow = 0;
 
 document.addEventListener("focusin", () => { if (focusedRow() >= 0) lastRow = focusedRow(); });
 document.addEventListener("htmx:beforeSend", ({ detail }) => {
-  if (!detail.elt.matches(LIST_ACTIONS)) lastRow = 0;
+  if (!detail.elt.matches(LIST_ACTION_FORMS)) lastRow = 0;
 });
 
 function goToLink(step) {
