@@ -29,16 +29,17 @@ class ActivityPage:
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the latest links and changes of the person or key in the query parameter `name`."""
-        name = request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
-        if not name:
+        typed = request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
+        if not typed:
             return await render("activity.html", name="")
-        if not await self._has_activity(principal, name) and await self._has_activity(
-            principal, KEY_NAME_PREFIX + name
-        ):
-            name = KEY_NAME_PREFIX + name
-        created = await self._links.list(principal, _MAX_RECENT_LINKS, selection=LinkFilter(created_by=name))
         before = _parse_cursor(request.query_params.get("before", ""))
-        found = await self._links.activity(principal, name, _CHANGES_ON_A_PAGE + 1, before)
+        for name in (typed, KEY_NAME_PREFIX + typed):
+            created = await self._links.list(principal, _MAX_RECENT_LINKS, selection=LinkFilter(created_by=name))
+            found = await self._links.activity(principal, name, _CHANGES_ON_A_PAGE + 1, before)
+            if created.links or found:
+                break
+        else:
+            name = typed
         entries = found[:_CHANGES_ON_A_PAGE]
         return await render(
             "activity.html",
@@ -50,10 +51,6 @@ class ActivityPage:
             describe=describe,
             zone=reader_zone(request),
         )
-
-    async def _has_activity(self, principal: Principal, name: str) -> bool:
-        has_changes = bool(await self._links.activity(principal, name, 1, None))
-        return has_changes or await self._links.count(principal, LinkFilter(created_by=name), 1) > 0
 
 
 def _format_cursor(cursor: ChangeCursor) -> str:

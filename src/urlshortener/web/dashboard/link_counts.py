@@ -11,6 +11,7 @@ from urlshortener.errors import Unavailable
 
 _MAX_SECONDS = 1.0  # afterwards, the list appears without the counts
 _HEIGHT = 20
+_MIN_POINTS = 2  # needed to draw a line
 _MIN_TOP = 5  # in clicks, so that the graph of a link with few clicks stays low
 
 
@@ -31,7 +32,7 @@ class LinkCounts:
     def drawn_days(self) -> Sequence[int]:
         """The counts in the sparkline. Today is left out while it is below yesterday, because it is not complete."""
         days = self.by_day
-        return days[:-1] if days[:-2] and days[-1] < days[-2] else days
+        return days[:-1] if len(days) > _MIN_POINTS and days[-1] < days[-2] else days
 
     @property
     def sparkline(self) -> str:

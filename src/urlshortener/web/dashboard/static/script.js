@@ -183,7 +183,7 @@ document.addEventListener("htmx:configRequest", ({ detail }) => {
 // A hidden field contains the saved or initial value of each field, unless that value is empty. See link_form.py.
 const savedField = (field) => field.form.elements[`shown_${field.name}`];
 const textOf = (field) => (field.type === "checkbox" && !field.checked ? "" : field.value);
-// An earlier target is dropped with the notice that explains it, unless it was edited.
+// A value that the server suggested, such as an old target, counts as input only after it is edited.
 const isSuggested = (field) => "suggested" in field.dataset && field.value === field.defaultValue;
 
 function editedFields(form) {
@@ -490,7 +490,7 @@ function press(key) {
 
 // After an action on the list, `j` and `k` return to the row that last had the focus.
 const listedLinks = () => [...document.querySelectorAll(".links li")];
-// A row itself gets the focus only after an action. That does not count, so that `j` does not skip it.
+// After an action, the `li` itself has the focus. Ignore that, so that `j` enters this row instead of the next.
 const focusedRow = () => listedLinks().indexOf(document.activeElement.closest(".links li:not(:focus)"));
 let lastRow = 0;
 
