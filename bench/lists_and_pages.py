@@ -89,6 +89,12 @@ _ORDERS_AND_TOTALS = {
     "total of a search that matches every link": "q=newsletter&total=true",
     "total of a search that matches 1 link in 16": "q=page/a&total=true",
 }
+_SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
+    "two characters without a match, in 50,000 links": "/ui?q=福袋&older=yes",
+    "the same with an umlaut": "/ui?q=öl&older=yes",
+    "a word that every link has, and two characters without a match": "/ui?q=newsletter+zz",
+    "a tag of 1 link in 4, all without clicks, most clicks": "/ui?tag=unused&sort=clicks",
+}
 _SEARCHES = 400
 
 
@@ -115,8 +121,7 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
         _measure(run, f"{database}, API", api, {name: f"/api/v1/urls?{q}" for name, q in queries.items()}, limit)
     _measure_searches(run, database, api, count)
     _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)
-    older = {"two characters without a match, in 50,000 links": "/ui?q=福袋&older=yes"}
-    _measure(run, f"{database}, page", pages, older, _FAST_MS)
+    _measure(run, f"{database}, page", pages, _SLOWEST_PAGES, _FAST_MS)
     download = {"clicks by link and day, 1,000 links": f"/ui/tags/{_LARGE_TAG}?csv=links"}
     _measure(run, f"{database}, download", pages, download, _SLOW_MS)
     _measure_views(run, database, api, pages, count)

@@ -151,6 +151,28 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
             assert await catalogue.store.count(selection, 4) == min(4, len(expected)), selection
 
 
+async def test_a_short_search_continues_if_a_match_is_deleted_meanwhile(
+    catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    selection, read = LinkFilter(short_text="夏"), sql_lists.SqlLinkLists._read
+    await catalogue.store.add_many([draft(f"new-{n}", title="夏", created_at=later(99 - n)) for n in range(4)])
+
+    async def delete_and_read(lists: sql_lists.SqlLinkLists, statement: Any, *, is_fast: bool = False) -> Any:
+        if "code" in statement.selected_columns:
+            await catalogue.store.delete("new-0", later(100))
+        return await read(lists, statement, is_fast=is_fast)
+
+    monkeypatch.setattr(sql_lists.SqlLinkLists, "_read", delete_and_read)
+    assert (await catalogue.read_all_pages(2, selection, CREATED))[:3] == ["new-1", "new-2", "new-3"]
+
+
+async def test_a_short_search_reaches_old_links_with_a_date(catalogue: Catalogue) -> None:
+    before = LinkFilter(created_before=later(2))
+    expected = await catalogue.read_all_pages(3, before, CREATED)
+    assert expected
+    assert await catalogue.read_all_pages(3, replace(before, short_text="ex", scan_limit=6), CREATED) == expected
+
+
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
 async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
     kind: str, request: pytest.FixtureRequest, tmp_path: Path

@@ -52,8 +52,9 @@ class LinkFilter:
 
     @property
     def scope(self) -> "LinkFilter":
-        """All links of the same space: the deleted ones if this filter selects deleted links, or else the others."""
-        return LinkFilter(state=DELETED if self.state == DELETED else None, space=self.space)
+        """The links that count towards `scan_limit`. An index returns them in order, so they are fast to count."""
+        state = DELETED if self.state == DELETED else None
+        return LinkFilter(state=state, created_before=self.created_before, space=self.space)
 
 
 ALL = LinkFilter()

@@ -66,10 +66,30 @@ class SqlLinkLists:
         if query.filter.selection.short_text and query.sort in (CLICKS, LAST_CLICK):
             # Only the newest links can match, and they are rarely among the most clicked ones.
             return await self._read(sorting_statement(query, query.filter.all(), is_rare=True))
+        if query.filter.selection.short_text and query.sort == CREATED:
+            return await self._scan_for_short_text(query)
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
             return await self._search(query)
         return await self._read_in_order(query, is_fast=query.sort == CREATED and not has_filter)
+
+    async def _scan_for_short_text(self, query: ListQuery) -> Rows:
+        """Find the creation times of the newest matches, and then read the matches with these times.
+
+        For the times, SQLite reads only the index `links_search_text`. It is faster than the table, but has no ids.
+        """
+        conditions = query.filter.all()
+        newest = select(links.c.created_at).where(*conditions).order_by(links.c.created_at.desc()).limit(query.limit)
+        times = []
+        if query.after is not None:  # more matches may have the same time as the cursor
+            times.append(query.after.value)
+            newest = newest.where(links.c.created_at < query.after.value)
+        found = [time for (time,) in await self._read(newest)]
+        (part,) = index_ranges(query)
+        rows = await self._read(part.select_links([*conditions, links.c.created_at.in_(times + found)], query.limit))
+        if len(rows) < len(found):  # a link was changed in between, and a short page would end the list
+            return await self._read_in_order(query, is_fast=False)
+        return rows
 
     async def _search(self, query: ListQuery) -> Rows:
         """Read a page for which no index has both the filter and the order.
