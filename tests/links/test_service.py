@@ -15,7 +15,8 @@ from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.resolver import LinkResolver
-from urlshortener.links.service import LinkService, NewLink
+from urlshortener.links.service import LinkService
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
 
 URL = "https://example.com/"

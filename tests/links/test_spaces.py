@@ -14,8 +14,9 @@ from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.resolver import LinkResolver
 from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LinkFilter
-from urlshortener.links.service import LinkService, NewLink
+from urlshortener.links.service import LinkService
 from urlshortener.links.sql_repository import SqlLinkRepository
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, admin_of
 
 HOSTS = OwnHosts((), ())

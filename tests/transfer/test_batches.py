@@ -4,7 +4,7 @@ import io
 from collections.abc import Sequence
 from datetime import UTC
 
-from urlshortener.links.service import NewLink
+from urlshortener.links.validation import NewLink
 from urlshortener.transfer.batches import MAX_ROWS, batches
 from urlshortener.transfer.csv_reader import read_table
 from urlshortener.transfer.spreadsheet import read_links

@@ -10,7 +10,7 @@ import pytest
 
 from urlshortener.errors import InvalidBody
 from urlshortener.links.link import ClickTotal, Link
-from urlshortener.links.service import NewLink
+from urlshortener.links.validation import NewLink
 from urlshortener.transfer.csv_reader import read_table
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import EXPORTED_COLUMNS, format_rows, link_cells, read_links

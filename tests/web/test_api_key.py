@@ -30,7 +30,7 @@ from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.events.event import AccessEvent
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.service import NewLink
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Role, admin_of
 from urlshortener.server.readiness import Readiness
 from urlshortener.web.auth import ApiKeyAuth

@@ -8,7 +8,7 @@ import pytest
 from tests.web.conftest import Links
 from tests.web.test_links_api import created, problem
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.service import NewLink
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import Principal, Role
 
 CHANGES = "/api/v1/urls/changes"

@@ -15,7 +15,7 @@ from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import LinkFilter
-from urlshortener.links.service import NewLink
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
 
 HOSTS = OwnHosts((), ())

@@ -26,7 +26,7 @@ from tests.web.conftest import (
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.links.codes import RESERVED
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.service import NewLink
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
 from urlshortener.server.readiness import Readiness
 

@@ -1,32 +1,28 @@
-"""The rules for links: who may manage them, and which links are valid."""
+"""Manages links for every front end. It checks permissions, and validates input with `validation.py`."""
 
 import asyncio
 import dataclasses
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from urlshortener.clock import limit_time, utc_now
+from urlshortener.clock import utc_now
 from urlshortener.errors import (
     CodeTaken,
-    ExpiryInPast,
     Gone,
     InvalidBody,
     InvalidCode,
-    InvalidParameter,
     InvalidRequest,
-    InvalidUrl,
     NotFound,
 )
 from urlshortener.link_key import fold_case, is_link_key
-from urlshortener.links import codes, idempotency_keys
+from urlshortener.links import codes
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks, TagCount
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
-from urlshortener.links.link import FORWARD_QUERY, UNCHANGED, Change, ClickTotal, Draft, Link, Unchanged
+from urlshortener.links.link import Change, ClickTotal, Draft, Link, Unchanged
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.resolver import PAGE_SECONDS, LinkResolver, timeout_as_unavailable
@@ -34,44 +30,22 @@ from urlshortener.links.selection import (
     ACTIVE,
     ALL,
     CREATED,
-    MIN_SEARCH_LENGTH,
     LinkFilter,
     LinkPage,
     PageCursor,
-    normalise_search,
 )
-from urlshortener.links.tags import TagSummary, normalise_tag, normalise_tags
-from urlshortener.links.target_url import DEFAULT_SCHEMES, normalise_domain, normalise_url
+from urlshortener.links.tags import TagSummary, normalise_tag
+from urlshortener.links.target_url import DEFAULT_SCHEMES
+from urlshortener.links.validation import OPTIONS, LinkValidator, NewLink, check_order
 from urlshortener.links.writer import LinkWriter
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 
-MAX_TITLE_LENGTH = 512
-MAX_NOTE_LENGTH = 4096
 _MAX_COMPARED = 100  # how many links with the same target are considered for reuse, newest first
-_OPTIONS = ["title", "note", "tags", "starts_at", "expires_at", "expired_url", "forward_query", "forward_path"]
 MAX_LISTED_TAGS = 1_000
 MAX_CREATED_TAGS = 1_000  # in each space; concurrent requests may exceed it slightly
 _LINKS_IN_A_STEP = 100  # validating them takes a few milliseconds
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
-
-
-@dataclass(frozen=True, slots=True)
-class NewLink:
-    """A request for a new link that is not validated yet. None means that the client did not send the field."""
-
-    url: str
-    code: str | None = None  # if None, a random code is generated
-    expires_at: datetime | None = None
-    title: str | None = None
-    note: str | None = None
-    tags: Sequence[str] | None = None
-    starts_at: datetime | None = None
-    expired_url: str | None = None
-    forward_query: str | None = None
-    forward_path: bool | None = None
-    idempotency_key: str | None = None
-    reuse: bool | None = None  # only `create_or_reuse` considers this
 
 
 class LinkService:
@@ -99,9 +73,7 @@ class LinkService:
         self._resolver = resolver
         self._writer = LinkWriter(repository, resolver.cache)
         self._now = now
-        self._random_code = random_code
-        self._allowed_schemes = allowed_schemes
-        self._blocked_domains = blocked_domains or BlockedDomains()
+        self._validator = LinkValidator(random_code, allowed_schemes, blocked_domains or BlockedDomains())
 
     async def stop(self) -> None:
         """Wait for writes in progress, but at most a few seconds."""
@@ -114,7 +86,7 @@ class LinkService:
         the earlier link was deleted.
         """
         principal.require(Role.EDITOR)
-        link = await self._writer.create(self._draft(principal, new, own_hosts, self._now()))
+        link = await self._writer.create(self._validator.draft(principal, new, own_hosts, self._now()))
         if link.is_deleted:
             raise _deleted()
         return link
@@ -127,7 +99,7 @@ class LinkService:
         """
         if new.reuse:
             principal.require(Role.EDITOR)
-            link = await self._find_same(principal, self._draft(principal, new, own_hosts, self._now()))
+            link = await self._find_same(principal, self._validator.draft(principal, new, own_hosts, self._now()))
             if link is not None:
                 return link, False
         return await self.create(principal, new, own_hosts), True
@@ -196,7 +168,7 @@ class LinkService:
         now = self._now()
         if change == Change():
             raise InvalidBody(Message("The body must contain at least one field."))
-        change = self._check_change(change, own_hosts, now)
+        change = self._validator.check_change(change, own_hosts, now)
         await self._check_new_order(principal, code, change)
         link = None
         if is_link_key(code):
@@ -252,9 +224,9 @@ class LinkService:
         """
         principal.require(Role.EDITOR)
         now = self._now()
-        change = self._check_bulk_change(change, own_hosts, now)
+        change = self._validator.check_bulk_change(change, own_hosts, now)
         if isinstance(selected, LinkFilter):
-            selected = self._check_bulk_filter(principal, selected)
+            selected = self._validator.check_bulk_filter(principal, selected)
             return await self._writer.change_page(MAX_CHANGED_LINKS, after, selected, change, now, by=principal.name)
         changed = await self._writer.change_many(selected, change, now, space=principal.space, by=principal.name)
         return ChangedLinks(changed)
@@ -264,9 +236,9 @@ class LinkService:
     ) -> int:
         """Return how many links `change_many` would change in all calls together. Raises the same errors."""
         principal.require(Role.EDITOR)
-        self._check_bulk_change(change, own_hosts, self._now())
+        self._validator.check_bulk_change(change, own_hosts, self._now())
         if isinstance(selected, LinkFilter):
-            return await self.count(principal, self._check_bulk_filter(principal, selected))
+            return await self.count(principal, self._validator.check_bulk_filter(principal, selected))
         found = await self._repository.find_many(selected)
         return sum(
             (link.code, link.space, link.is_deleted) == (code, principal.space, change.restore)
@@ -374,7 +346,7 @@ class LinkService:
     ) -> LinkPage:
         """Return at most `limit` links. `sort` is one of SORTS. Raises InvalidParameter if the filter is invalid."""
         principal.require(Role.VIEWER)
-        selection = self._check_filter(principal, selection)
+        selection = self._validator.check_filter(principal, selection)
         with timeout_as_unavailable():
             async with asyncio.timeout(PAGE_SECONDS):
                 return await self._repository.page(limit, after, selection, sort)
@@ -390,74 +362,10 @@ class LinkService:
     async def count(self, principal: Principal, selection: LinkFilter = ALL, limit: int | None = None) -> int:
         """Return how many links match a filter, but at most `limit`. Raises InvalidParameter for an invalid filter."""
         principal.require(Role.VIEWER)
-        selection = self._check_filter(principal, selection)
+        selection = self._validator.check_filter(principal, selection)
         with timeout_as_unavailable():
             async with asyncio.timeout(PAGE_SECONDS):
                 return await self._repository.count(selection, limit)
-
-    def _check_filter(self, principal: Principal, selection: LinkFilter) -> LinkFilter:
-        """Return the filter as it is applied to stored links. It selects only links in the principal's space."""
-        text = selection.text if selection.by_words else normalise_search(selection.text)
-        if text and len(dataclasses.replace(selection, text=text).required_texts[0]) < MIN_SEARCH_LENGTH:
-            raise InvalidParameter(Message("q must have at least %(min)s characters.", min=MIN_SEARCH_LENGTH), "q")
-        if "\0" in text:
-            raise InvalidParameter(Message("q must not contain NUL."), "q")
-        if "\0" in (selection.created_by or ""):
-            raise InvalidParameter(Message("created_by must not contain NUL."), "created_by")
-        return dataclasses.replace(
-            selection,
-            text=text,
-            tag=selection.tag and normalise_tag(selection.tag, "tag"),
-            target=selection.target and normalise_url(selection.target, self._allowed_schemes),
-            domain=None if selection.domain is None else normalise_domain(selection.domain),
-            created_after=_in_utc(selection.created_after),
-            created_before=_in_utc(selection.created_before),
-            space=principal.space,
-        )
-
-    def _check_bulk_filter(self, principal: Principal, selection: LinkFilter) -> LinkFilter:
-        """Like `_check_filter`, but reject an empty filter. It selects all links, which is probably a mistake."""
-        selection = self._check_filter(principal, selection)
-        if selection == LinkFilter(space=principal.space):
-            raise InvalidBody(Message("filter must contain at least one field."), "filter")
-        if selection.short_text:  # deleting matches would bring older links into the search
-            raise InvalidBody(Message("q must have at least %(min)s characters.", min=MIN_SEARCH_LENGTH), "q")
-        return selection
-
-    def _check_change(self, change: Change, own_hosts: OwnHosts, now: datetime) -> Change:
-        """Validate the new values, and return them as they are stored."""
-        checks: dict[str, Callable[[Any], Any]] = {
-            "target": lambda url: self._check_url(url, own_hosts),
-            "expires_at": lambda at: _future(at, now),
-            "title": lambda title: _check_text(title, "title", MAX_TITLE_LENGTH),
-            "note": lambda note: _check_text(note, "note", MAX_NOTE_LENGTH),
-            "tags": normalise_tags,
-            "starts_at": _in_utc,
-            "expired_url": lambda url: self._check_expired_url(url, own_hosts),
-            "forward_query": _check_forward_query,
-        }
-        values = {
-            name: check(value) for name, check in checks.items() if (value := getattr(change, name)) is not UNCHANGED
-        }
-        return dataclasses.replace(change, **values)
-
-    def _check_bulk_change(self, change: BulkChange, own_hosts: OwnHosts, now: datetime) -> BulkChange:
-        """Validate the new values, and return them as they are stored."""
-        if change == BulkChange():
-            raise InvalidBody(Message("change must contain at least one field."), "change")
-        if change.delete and change != BulkChange(delete=True):
-            raise InvalidBody(Message("delete cannot be combined with other changes."), "delete")
-        add_tags = normalise_tags(change.add_tags, "add_tags")
-        remove_tags = normalise_tags(change.remove_tags, "remove_tags")
-        if not {*add_tags}.isdisjoint(remove_tags):
-            raise InvalidBody(Message("A tag cannot be both added and removed."), "remove_tags")
-        expires_at = change.expires_at if isinstance(change.expires_at, Unchanged) else _future(change.expires_at, now)
-        expired_url = change.expired_url
-        if not isinstance(expired_url, Unchanged):
-            expired_url = self._check_expired_url(expired_url, own_hosts)
-        return dataclasses.replace(
-            change, expires_at=expires_at, expired_url=expired_url, add_tags=add_tags, remove_tags=remove_tags
-        )
 
     async def _check_new_order(self, principal: Principal, code: str, change: Change) -> None:
         """Reject a change after which the link would end before it starts."""
@@ -468,62 +376,15 @@ class LinkService:
             starts_at = (await self.get(principal, code)).starts_at
         if isinstance(expires_at, Unchanged):
             expires_at = (await self.get(principal, code)).expires_at
-        _check_order(starts_at, expires_at)
+        check_order(starts_at, expires_at)
 
     def _draft_or_error(
         self, principal: Principal, new: NewLink, own_hosts: OwnHosts, now: datetime, id_: UUID | None = None
     ) -> Draft | InvalidRequest:
         try:
-            return self._draft(principal, new, own_hosts, now, id_)
+            return self._validator.draft(principal, new, own_hosts, now, id_)
         except InvalidRequest as error:
             return error
-
-    def _draft(
-        self, principal: Principal, new: NewLink, own_hosts: OwnHosts, now: datetime, id_: UUID | None = None
-    ) -> Draft:
-        """Validate a new link. Generate its id and code, because they must stay the same when the write is retried."""
-        key = new.idempotency_key
-        idempotency_keys.check_key(key)
-        target = self._check_url(new.url, own_hosts)
-        # With an idempotency key, the repository checks the expiry, because a repeated request must return its link
-        # even if the link has expired in the meantime.
-        expires_at = _in_utc(new.expires_at) if key else _future(new.expires_at, now)
-        options: dict[str, Any] = {
-            "title": _check_text(new.title, "title", MAX_TITLE_LENGTH),
-            "note": _check_text(new.note, "note", MAX_NOTE_LENGTH),
-            "tags": normalise_tags(new.tags or ()) or None,
-            "starts_at": _in_utc(new.starts_at),
-            "expired_url": self._check_expired_url(new.expired_url, own_hosts),
-            "forward_query": new.forward_query and _check_forward_query(new.forward_query),
-            "forward_path": new.forward_path,
-        }
-        _check_order(options["starts_at"], expires_at)
-        sent = {name: value for name, value in options.items() if value is not None}
-        return Draft(
-            id=id_ or codes.random_id(),
-            code=self._random_code() if new.code is None else codes.check_new_code(new.code),
-            target=target,
-            created_at=now,
-            created_by=principal.name,
-            expires_at=expires_at,
-            code_was_chosen=new.code is not None,
-            space=principal.space,
-            key=key,
-            body_digest=idempotency_keys.digest(target, new.code, expires_at, **sent) if key else b"",
-            **sent,
-        )
-
-    def _check_expired_url(self, url: str | None, own_hosts: OwnHosts) -> str | None:
-        """Like `_check_url`, but an empty text means that there is no URL."""
-        return self._check_url(url, own_hosts, "expired_url") if url else None
-
-    def _check_url(self, url: str, own_hosts: OwnHosts, field: str = "url") -> str:
-        """Return the normalised URL. Raises InvalidUrl if it is invalid or blocked, or leads to this service."""
-        try:
-            return self._blocked_domains.check(own_hosts.check(normalise_url(url, self._allowed_schemes)))
-        except InvalidUrl as error:
-            error.field = field
-            raise
 
 
 async def _in_steps(*items: Iterable[Any]) -> AsyncIterator[tuple[Any, ...]]:
@@ -548,41 +409,7 @@ def _conflict(draft: Draft, taken: Collection[str], counts: Mapping[str, int]) -
 def _is_same(link: Link, draft: Draft) -> bool:
     """Return whether a link has the same options as a draft. If the client chose a code, it must match too."""
     has_code = not draft.code_was_chosen or link.code == draft.code
-    return has_code and all(getattr(link, name) == getattr(draft, name) for name in _OPTIONS)
-
-
-def _check_text(text: str | None, field: str, max_length: int) -> str | None:
-    """Return the text without surrounding spaces, or None if it is empty. Raises InvalidBody."""
-    text = (text or "").strip()
-    if len(text) > max_length or "\0" in text:
-        raise InvalidBody(
-            Message("%(field)s must have at most %(max)s characters, without NUL.", field=field, max=max_length), field
-        )
-    return text or None
-
-
-def _check_forward_query(text: str) -> str:
-    if text not in FORWARD_QUERY:
-        raise InvalidBody(
-            Message("forward_query must be %(values)s.", values=", ".join(FORWARD_QUERY)), "forward_query"
-        )
-    return text
-
-
-def _check_order(starts_at: datetime | None, expires_at: datetime | None) -> None:
-    if starts_at is not None and expires_at is not None and starts_at >= expires_at:
-        raise InvalidParameter(Message("starts_at must be before expires_at."), "starts_at")
-
-
-def _in_utc(at: datetime | None) -> datetime | None:
-    return at and limit_time(at)
-
-
-def _future(expires_at: datetime | None, now: datetime) -> datetime | None:
-    at = _in_utc(expires_at)
-    if at is not None and at <= now:
-        raise ExpiryInPast
-    return at
+    return has_code and all(getattr(link, name) == getattr(draft, name) for name in OPTIONS)
 
 
 def _deleted() -> Gone:

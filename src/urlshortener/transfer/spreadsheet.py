@@ -12,8 +12,8 @@ from typing import Any
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.field_synonyms import find, nearest, plain_name
 from urlshortener.links.link import ClickTotal, Link
-from urlshortener.links.service import NewLink
 from urlshortener.links.tags import split_tags
+from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import TableRow, read_table
 from urlshortener.transfer.formulas import escape_formula, unescape_formula

@@ -10,7 +10,8 @@ from starlette.responses import Response
 
 from urlshortener.errors import InvalidRequest
 from urlshortener.links.link import UNCHANGED, Change, Link
-from urlshortener.links.service import LinkService, NewLink
+from urlshortener.links.service import LinkService
+from urlshortener.links.validation import NewLink
 from urlshortener.web.api.csv_body import CSV_BODY
 from urlshortener.web.api.problem_schema import problems
 from urlshortener.web.api.route import api_router

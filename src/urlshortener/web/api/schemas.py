@@ -1,6 +1,6 @@
 """The JSON objects of the API for links. The OpenAPI document is generated from these types.
 
-Requests are pydantic models. They only check names and types, because the rules for links are in `links/service.py`.
+Requests are pydantic models. They only check names and types. The rules for links are in `links/validation.py`.
 Responses are dataclasses, which are faster to create.
 """
 
@@ -17,7 +17,7 @@ from urlshortener.errors import InvalidRequest
 from urlshortener.link_key import domain_of
 from urlshortener.links.link import Link
 from urlshortener.links.selection import MIN_SEARCH_LENGTH, LinkFilter
-from urlshortener.links.service import NewLink
+from urlshortener.links.validation import NewLink
 from urlshortener.web.api.problem_schema import OMITTED, Problem
 from urlshortener.web.api.request_body import RequestBody, parse_json_items
 from urlshortener.web.api.validation import invalid_body

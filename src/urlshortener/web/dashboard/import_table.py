@@ -15,7 +15,7 @@ import msgspec
 
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.field_synonyms import find
-from urlshortener.links.service import NewLink
+from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import TableRow, read_table
 from urlshortener.transfer.spreadsheet import format_rows, match_columns, read_links, redundant_columns, unknown_columns

@@ -12,7 +12,8 @@ from starlette.responses import Response
 
 from urlshortener.errors import Gone, InvalidRequest, KeyReused, NotFound, TooManyRequests, Unavailable
 from urlshortener.links.link import Link
-from urlshortener.links.service import LinkService, NewLink
+from urlshortener.links.service import LinkService
+from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.csv_export import csv_file

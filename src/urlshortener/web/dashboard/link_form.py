@@ -8,8 +8,8 @@ from typing import Any
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.link import IF_NONE, MERGE, NEVER, UNCHANGED, Change, Link
-from urlshortener.links.service import NewLink
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
+from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters, split_parameters
