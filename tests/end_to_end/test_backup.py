@@ -1,9 +1,12 @@
 """`urlshortener backup` and `restore` with a running service, and with processes that are killed."""
 
 import random
+import re
+import subprocess
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from threading import Event
 
@@ -70,6 +73,19 @@ def test_doctor_reports_only_a_backup_that_succeeded(system: System, tmp_path: P
     assert "backup: none recorded" in process.ask("doctor").stdout
     assert process.ask("backup", str(tmp_path / "new")).returncode == 0
     assert "backup: the last one was made" in process.ask("doctor").stdout
+
+
+@pytest.mark.parametrize("has_other_file", [False, True])
+def test_the_crontab_line_from_doctor_creates_a_backup(tmp_path: Path, has_other_file: bool) -> None:
+    other_file = {"LINKS_URL": f"sqlite:///{tmp_path}/my links.db"} if has_other_file else {}
+    with closing(all_in_one({"TIMEZONE": "Asia/Tokyo", **other_file})) as system:
+        system.start()
+        create_link(system)
+        [command] = re.findall(r"`0 3 \* \* \* (.+)`", system.shortener_process.ask("doctor").stdout)
+        subprocess.run(["/bin/sh", "-c", command], cwd=tmp_path, env={"HOME": str(tmp_path)}, check=True, timeout=60)
+        assert "backup: the last one was made" in system.shortener_process.ask("doctor").stdout
+    assert "TIMEZONE=Asia/Tokyo" in command
+    assert len(list(tmp_path.glob("urlshortener-backups/*.tar.gz"))) == 1
 
 
 def test_killed_processes_leave_the_service_and_its_backups_usable(system: System, tmp_path: Path) -> None:

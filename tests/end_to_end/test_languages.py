@@ -19,5 +19,5 @@ def test_german_and_japanese_pages_fit_on_a_phone(chromium: Browser, system: Sys
                 page.goto(f"{pages_of(system)}/ui{path}")
                 page.evaluate("for (const each of document.querySelectorAll('details')) each.open = true")
                 assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), (language, path)
-            page.locator(".copy-button").click()
-            expect(page.locator(".copy-button")).to_have_text(copied)
+            page.locator("[data-copy]").click()
+            expect(page.locator("[data-copy]")).to_have_text(copied)

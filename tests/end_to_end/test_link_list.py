@@ -197,7 +197,7 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         page.get_by_label("Shorten a link").fill(TARGET)
         page.get_by_label("Tag", exact=True).fill("most")
         page.keyboard.press("Enter")
-        expect(page.get_by_text("Added the tag to 24 links.")).to_be_visible()
+        expect(page.get_by_text("Added “most” to 24 links.")).to_be_visible()
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
         all_matching.check()
         page.get_by_role("button", name="Delete", exact=True).click()
@@ -489,3 +489,27 @@ def test_phones_show_less_common_periods_on_request(chromium: Browser, system: S
         page.get_by_text("Other periods").click()
         year.click()
         expect(year).to_have_attribute("aria-current", "true")
+
+
+def test_the_row_keeps_the_focus_after_an_action_at_the_top_of_the_page(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium, viewport={"width": 1200, "height": 1200}) as page:
+        sign_in(page, system)
+        page.get_by_label(f"Select {code}").check()
+        assert page.evaluate("scrollY") == 0
+        page.get_by_role("button", name="Disable").click()
+        expect(page.get_by_role("listitem").filter(has_text=code)).to_be_focused()
+
+
+def test_a_new_link_is_copied_if_the_browser_refuses_to_copy_later(chromium: Browser, system: System) -> None:
+    """WebKit refuses both of the usual ways to copy once the response has arrived."""
+    with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
+        page.add_init_script(
+            "Clipboard.prototype.writeText = () => Promise.reject(); document.execCommand = () => false"
+        )
+        sign_in(page, system)
+        code = shorten(page)
+        expect(page.get_by_label("New link").get_by_role("button")).to_have_text("Copied")
+        page.get_by_role("button", name="Shorten").click()
+        expect(page.get_by_text("The URL is empty.")).to_be_visible()
+        assert page.evaluate("navigator.clipboard.readText()").endswith(f"/{code}"), "an error must not clear it"

@@ -20,10 +20,10 @@ def test_nothing_is_drawn_without_clicks() -> None:
 
 
 def test_a_line_has_a_point_for_each_count() -> None:
-    assert line([1, 0, 2], 2) == "M0.5 50L1.5 100L2.5 0h0"
-    assert line([1, 0, 2], 2, start=1) == "M1.5 100L2.5 0h0"
-    assert area([1, 2], 2) == "M0.5 50L1.5 0h0V100H0.5z"
-    assert line([1, 2], 2, start=1) == "M1.5 0h0"
+    assert line([1, 0, 2], 2) == "M0.5 50L1.5 100L2.5 0h.001"
+    assert line([1, 0, 2], 2, start=1) == "M1.5 100L2.5 0h.001"
+    assert area([1, 2], 2) == "M0.5 50L1.5 0h.001V100H0.5z"
+    assert line([1, 2], 2, start=1) == "M1.5 0h.001"
     assert line([], 2) == area([], 2) == ""
 
 

@@ -204,7 +204,7 @@ async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.As
 
 async def test_the_graph_marks_the_hour_that_has_not_ended(campaign: httpx.AsyncClient) -> None:
     today = await campaign.get("/ui/clicks?period=today")  # it is 10:00
-    assert re.search(r'class="current" d="M9.5 [\d.]+L10.5 [\d.]+h0"', today.text)
+    assert re.search(r'class="current" d="M9.5 [\d.]+L10.5 [\d.]+h.001"', today.text)
     assert "Not complete yet" in today.text
     ended = await campaign.get("/ui/clicks?from=2026-11-20&to=2026-11-22")
     assert 'class="current"' not in ended.text and "Not complete yet" not in ended.text
@@ -255,11 +255,11 @@ async def test_hours_are_shown_in_the_time_zone_of_the_reader(campaign: httpx.As
     assert "your time zone" not in text_of(await campaign.get("/ui/clicks"))
     campaign.cookies["timezone"] = "America/New_York"
     today = await campaign.get("/ui/clicks?period=today")
-    assert re.findall('<th scope="row">([^<]+)</th>', today.text)[:2] == ["19:00", "20:00"]
+    assert re.findall('<th scope="row">([^<]+)', today.text)[:2] == ["19:00", "20:00"]
     assert "Days begin at midnight (UTC). That is 19:00 in your time zone (America/New_York)." in text_of(today)
     assert "2026-11-22 19:00," in (await campaign.get("/ui/clicks?period=today&csv=clicks")).text
     days = await campaign.get("/ui/clicks?period=7d")
-    assert re.findall('<th scope="row">([^<]+)</th>', days.text)[6] == "Nov 23"
+    assert re.findall('<th scope="row">([^<]+)', days.text)[6] == "Nov 23"
 
 
 @pytest.mark.parametrize("path", ["/ui/links/cat", "/ui/clicks", "/ui/tags/pets"])
@@ -453,7 +453,7 @@ async def test_pages_have_at_most_60_kb(browser: httpx.AsyncClient, stats: Sqlit
     await stats.record([access_event("cat", n, clock.at, referer=source) for n, source in enumerate(sources)])
     page = await browser.get("/ui/links/cat?period=12m")
     assert len(page.content) < 60_000
-    assert '<th scope="row">Nov 2026</th><td>300</td>' in page.text, "a long period is shown by month"
+    assert '<th scope="row">Nov 2026<td>300<' in page.text, "a long period is shown by month"
 
 
 async def test_an_unknown_country_is_explained(
@@ -494,7 +494,8 @@ async def test_a_breakdown_shows_the_share_of_each_value(
     record = {"8c": 400, "1DE": 299, "1FR": 1, "1other": 100}
     await archive.save(day_number(clock.at.date()) - 20, {"cat": record})
     page = text_of(await browser.get("/ui/links/cat?period=30d"))
-    assert "Germany299 75 % France1 <1 % other100 25 %" in page
+    assert "Germany299 75 % France1 <1 % Other100 25 %" in page
+    assert re.findall('data-flag="(.*?)"', (await browser.get("/ui/links/cat?period=30d")).text) == ["🇩🇪", "🇫🇷"]
 
 
 async def test_the_order_of_the_tags_is_in_the_url(campaign: httpx.AsyncClient, tmp_path: Path, clock: Clock) -> None:

@@ -253,6 +253,11 @@ async def test_a_search_with_fewer_than_three_characters_finds_links(browser: ht
     assert "were searched" not in text_of(await browser.get("/ui?q=zz"))
 
 
+async def test_a_code_is_found_with_the_slash_that_the_list_shows(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    assert await found(browser, q="/cat") == ["cat"]
+
+
 async def test_the_list_says_that_a_short_search_skips_older_links(
     browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -422,7 +427,7 @@ async def test_the_page_of_a_link_shows_its_clicks(
     await stats.record([access_event("cat", number, clock.at, visitor=str(number)) for number in range(3)])
     page = await browser.get("/ui/links/cat")
     assert figures(page)["Clicks by people"] == "3"
-    assert re.search(r'class="dot" d="M[\d.]+ 25h0"', page.text), "the graph has the scale 0 to 4"
+    assert re.search(r'class="dot" d="M[\d.]+ 25h.001"', page.text), "the graph has the scale 0 to 4"
     assert "Total clicks 3 " in text_of(await browser.get("/ui"))
 
 
@@ -833,7 +838,7 @@ async def test_the_page_of_a_link_shows_its_qr_code(browser: httpx.AsyncClient) 
     page = (await browser.get("/ui/links/cat")).text
     (picture,) = re.findall(r'<img src="(/ui/qr/[^"]*)"', page)
     assert read_svg((await browser.get(picture)).text).text == "http://s.example/cat?qr"
-    vector, pixels = [await browser.get(url) for url in re.findall(r'<a href="([^"]*)" download>', page)]
+    vector, pixels = [await browser.get(url) for url in re.findall(r'href="([^"]*)" download>', page)]
     assert vector.headers["content-disposition"] == 'inline; filename="cat.svg"'
     assert read_png(pixels.content).text == "http://s.example/cat?qr"
     for path in ("/ui/qr/cat.gif", "/ui/qr/unknown1.svg"):

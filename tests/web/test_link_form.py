@@ -58,7 +58,9 @@ async def test_restoring_parameters_does_not_undo_a_later_change(browser: httpx.
     await replace_target(browser)
     outdated = await settings_form(browser, "cat")
     await save(browser, "cat", url="https://example.com/later")
-    await browser.post("/ui/links/cat", data={**outdated, "restore_parameters": "yes"})
+    page = await browser.post("/ui/links/cat", data={**outdated, "title": "Typed", "restore_parameters": "yes"})
+    assert "Nothing was saved" in text_of(page)
+    assert 'value="Typed"' in page.text
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/later"
 
 

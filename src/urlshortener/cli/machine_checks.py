@@ -2,7 +2,9 @@
 
 import asyncio
 import ctypes
+import shlex
 import shutil
+import sys
 from datetime import timedelta
 from pathlib import Path
 
@@ -56,8 +58,9 @@ async def check_backup(settings: Settings) -> list[Finding]:
         return []
     subject, time = Message("backup"), await asyncio.to_thread(last_backup, settings)
     advice = Message(
-        "Run `urlshortener backup --keep 14 FOLDER` every day, and copy the folder to another machine. "
-        "docs/one-server.md has a systemd timer for this."
+        "Make a backup every day, and copy it to another machine. For systemd and Docker, see docs/backups.md. "
+        "With cron, run `crontab -e` as the user that runs the service, and add this line: `%(line)s`",
+        line=_crontab_line(settings),
     )
     if time is None:
         return [note(subject, Message("none recorded; backups made with other tools are not detected"), advice)]
@@ -65,6 +68,28 @@ async def check_backup(settings: Settings) -> list[Finding]:
     if age > _MAX_BACKUP_AGE:
         return [note(subject, Message("the last one is %(days)s days old", days=age.days), advice)]
     return [ok(subject, Message("the last one was made on %(day)s", day=time.date()))]
+
+
+def _crontab_line(settings: Settings) -> str:
+    """Return a line for a nightly backup. It includes the settings, because cron does not know them."""
+    folder = str(settings.data_dir.absolute())
+    defaults = _backup_variables(Settings.read({"DATA_DIR": folder}))
+    changed = {name: value for name, value in _backup_variables(settings).items() if value != defaults[name]}
+    variables = " ".join(f"{name}={shlex.quote(value)}" for name, value in {"DATA_DIR": folder, **changed}.items())
+    command = shlex.join([sys.executable, "-m", "urlshortener", "backup", "--keep", "14"])
+    line = f"0 3 * * * {variables} {command} ~/urlshortener-backups"
+    return line.replace("%", r"\%")  # cron would end the command at a percent sign
+
+
+def _backup_variables(settings: Settings) -> dict[str, str]:
+    """Return the settings that locate the data, and those that are needed to count the events in the spool."""
+    return {
+        "LINKS_URL": f"sqlite:///{Path(settings.links_url.path).absolute()}",
+        "STATS_URL": f"sqlite:///{Path(settings.stats_url.path).absolute()}",
+        "SPOOL_DIR": str(settings.spool_dir.absolute()),
+        "TIMEZONE": str(settings.timezone),
+        "GEO_DATABASE": str(settings.geo_database.absolute() if settings.geo_database else ""),
+    }
 
 
 async def check_clock(_: Settings) -> list[Finding]:

@@ -38,7 +38,9 @@ async def check_public_url(settings: Settings) -> list[Finding]:
     """Check that PUBLIC_URL leads to this service, and that its certificate remains valid."""
     url = settings.public_url
     if not url:
-        return [ok("PUBLIC_URL", Message("not set: short URLs begin with the scheme and host of the request"))]
+        description = Message("not set: short URLs begin with the scheme and host of the request")
+        advice = Message("Before you share links, set it to their public address, such as `https://go.example.com`.")
+        return [note("PUBLIC_URL", description, advice)]
     subject = f"PUBLIC_URL {url}"
     link = await _newest_link(settings)
     try:

@@ -17,7 +17,7 @@ from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.tags import normalise_tag, split_tags
+from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
@@ -34,8 +34,8 @@ _COUNT = re.compile("[0-9]{1,12}")
 
 # The actions for many links, and the message that the list shows after each.
 _ACTIONS = {
-    "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added the tag to %(links)s.")),
-    "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed the tag from %(links)s.")),
+    "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added “%(tag)s” to %(links)s.")),
+    "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed “%(tag)s” from %(links)s.")),
     "rename_tag": (Message("Rename the tag “%(old_tag)s” to “%(tag)s”"), Message("Renamed the tag of %(links)s.")),
     "delete_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Deleted the tag of %(links)s.")),
     "set_end": (Message("Set the last day of %(links)s to %(end)s"), Message("Changed the last day of %(links)s.")),
@@ -61,7 +61,7 @@ def message_of(query: QueryParams) -> str:
     action, count = query.get("done", ""), query.get("count", "")
     if action not in _ACTIONS or not _COUNT.fullmatch(count):
         return ""
-    return translate(_ACTIONS[action][1], links=count_links(int(count)))
+    return translate(_ACTIONS[action][1], links=count_links(int(count)), tag=query.get("name", "")[:MAX_TAG_LENGTH])
 
 
 _PAGES = {"print": QR_CODES, "download": DOWNLOAD}
@@ -131,7 +131,7 @@ class ChangePages:
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":
-            return _finished(view, "erase", await self._erase(principal, codes))
+            return _finished(view, form, await self._erase(principal, codes))
         change = _read_change(form, view)
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
@@ -139,7 +139,7 @@ class ChangePages:
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
         # Restored links are not selected, or the next "Delete" would include them.
-        return _finished(view, form["action"], count, () if change.restore else codes)
+        return _finished(view, form, count, () if change.restore else codes)
 
     async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
         """Erase deleted links permanently, and return their number. Links that have been restored are kept."""
@@ -171,7 +171,7 @@ class ChangePages:
         if changed.next is None:
             if form["action"] in _TAG_ACTIONS:
                 view = ListView(tag=form["tag"] if form["action"] == "rename_tag" else "")
-            return _finished(view, form["action"], count)
+            return _finished(view, form, count)
         total = max(_number(form["total"]), count)
         return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
 
@@ -251,9 +251,10 @@ async def _step(
     return await render(template, title=title, fields=fields, total=total, view=view, states=STATES, **values)
 
 
-def _finished(view: ListView, action: str, count: int, selected: Sequence[str] = ()) -> Response:
+def _finished(view: ListView, form: Mapping[str, str], count: int, selected: Sequence[str] = ()) -> Response:
     """Return to the list. The links with these codes remain selected, for another change."""
-    return redirect(view.url_of(HOME, done=action, count=count, selected=selected))
+    tag = {"name": form["tag"].lower()[:MAX_TAG_LENGTH]} if form["action"] in ("add_tag", "remove_tag") else {}
+    return redirect(view.url_of(HOME, done=form["action"], count=count, selected=selected, **tag))
 
 
 def _day(text: str) -> str:

@@ -34,10 +34,10 @@ def bars(counts: Sequence[int], highest: int) -> str:
 def line(counts: Sequence[int], highest: int, start: int = 0) -> str:
     """Return an SVG path that connects the counts, beginning at the index `start`. The scale is that of `bars`.
 
-    With round line caps, a single count appears as a dot.
+    With round line caps, a single count appears as a dot. WebKit would stretch this dot if the path had no length.
     """
     points = [f"{position + 0.5} {HEIGHT - _height(count, highest):g}" for position, count in enumerate(counts)]
-    return f"M{'L'.join(points[start:])}h0" if points[start:] else ""
+    return f"M{'L'.join(points[start:])}h.001" if points[start:] else ""
 
 
 def area(counts: Sequence[int], highest: int) -> str:

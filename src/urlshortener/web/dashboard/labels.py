@@ -30,19 +30,26 @@ DIMENSION_NAMES = {
 }
 
 _VALUE_NAMES = {
-    DIRECT: Message("direct or unknown"),
+    DIRECT: Message("Direct or unknown"),
     QR_CODE: Message("QR code"),
-    OTHER: Message("other"),
-    UNKNOWN: Message("unknown"),
-    "desktop": Message("desktop"),
-    "tablet": Message("tablet"),
-    "phone": Message("phone"),
+    OTHER: Message("Other"),
+    UNKNOWN: Message("Unknown"),
+    "desktop": Message("Desktop"),
+    "tablet": Message("Tablet"),
+    "phone": Message("Phone"),
 }
 
 
 def value_name(dimension: str, value: str) -> str:
     """Return the name of a value in a breakdown."""
     return _VALUE_NAMES.get(value) or (country_name(value) if dimension == "country" else value)
+
+
+def country_flag(code: str) -> str:
+    """Return the flag emoji for a country code such as `DE`, or an empty string for any other text."""
+    if not re.fullmatch("[A-Z]{2}", code):
+        return ""
+    return "".join(unicodedata.lookup(f"REGIONAL INDICATOR SYMBOL LETTER {letter}") for letter in code)
 
 
 def readable_url(url: str) -> str:

@@ -55,7 +55,13 @@ from urlshortener.web.dashboard.render import (
     redirect,
     render,
 )
-from urlshortener.web.dashboard.utm_parameters import PARAMETERS, Campaigns, removed_parameters, restore_parameters
+from urlshortener.web.dashboard.utm_parameters import (
+    PARAMETERS,
+    Campaigns,
+    parameters_of,
+    removed_parameters,
+    restore_parameters,
+)
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
@@ -130,14 +136,14 @@ class LinkPages:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the clicks and the settings of a link, or send its clicks as a CSV file.
 
-        If the query parameter `revert` has the version of a change, the form contains the target before that change.
+        If the query parameter `restore` has the version of a change, the form contains the target before that change.
         """
         link = await self._links.get(principal, request.path_params["code"])
         if content := request.query_params.get("csv"):
             view = self._view(request, link)
             return await self._clicks.download(view, link.code, link.code, content, reader_zone(request))
         form = settings_form(link, reader_zone(request))
-        if re.fullmatch("[0-9]{1,9}", version := request.query_params.get("revert", "")):
+        if re.fullmatch("[0-9]{1,9}", version := request.query_params.get("restore", "")):
             form["url"] = await self._target_before(principal, link, int(version))
         return await self._link_page(request, principal, link, form)
 
@@ -208,7 +214,12 @@ class LinkPages:
     async def _with_restored_parameters(self, principal: Principal, link: Link, change: Change) -> Change:
         history = await self._links.history(principal, link.code, _MAX_CHANGES)
         target = change.target if isinstance(change.target, str) else link.target
-        return replace(change, target=restore_parameters(target, removed_parameters(history.changes, self._now())))
+        removed = removed_parameters(history.changes, self._now())
+        if not removed and not parameters_of(target):
+            raise InvalidRequest(
+                Message("Nothing was saved, because this page was out of date. The history shows the earlier targets.")
+            )
+        return replace(change, target=restore_parameters(target, removed))
 
     async def _list_page(
         self,

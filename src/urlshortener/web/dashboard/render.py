@@ -28,7 +28,14 @@ from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
 from urlshortener.web.dashboard import HOME, IMPORT_RESULT, QR_CODES, TAGS
 from urlshortener.web.dashboard.clicks import calendar_periods
-from urlshortener.web.dashboard.labels import DIMENSION_NAMES, ROLE_NAMES, readable_url, short_target, value_name
+from urlshortener.web.dashboard.labels import (
+    DIMENSION_NAMES,
+    ROLE_NAMES,
+    country_flag,
+    readable_url,
+    short_target,
+    value_name,
+)
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
 _HEADERS = {
@@ -219,5 +226,6 @@ _TEMPLATES.globals |= {
     "languages": LANGUAGES,
     "dimension_names": DIMENSION_NAMES,
     "role_names": ROLE_NAMES,
+    "country_flag": country_flag,
     "value_name": value_name,
 }

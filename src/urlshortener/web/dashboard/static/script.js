@@ -24,13 +24,30 @@ async function copy(text) {
   }
 }
 
-async function copyFrom(button) {
-  const isCopied = await copy(button.dataset.copy);
+// WebKit allows copying only during a click or a key press. So copying a new link starts before the response arrives.
+const newLinkButton = () => document.querySelector("[data-copy][data-new]");
+let pendingCopy;
+
+document.addEventListener("htmx:beforeSend", ({ detail: { elt, xhr } }) => {
+  if (!elt.matches(".shorten") || !navigator.clipboard?.write) return;
+  const previous = newLinkButton();
+  const text = new Promise((resolve, reject) => xhr.addEventListener("loadend", () => {
+    const button = newLinkButton();
+    pendingCopy = undefined;
+    if (button && button !== previous) resolve(new Blob([button.dataset.copy], { type: "text/plain" })); else reject();
+  }));
+  text.catch(() => {}); // without a new link, the clipboard keeps its content
+  pendingCopy = navigator.clipboard.write([new ClipboardItem({ "text/plain": text })]).then(() => true, () => false);
+});
+
+async function copyFrom(button, started) {
+  const isCopied = started && await started || await copy(button.dataset.copy);
   if (!isCopied) return complain(texts().copyFailed);
+  if (document.getElementById("complaint").textContent === texts().copyFailed) complain("");
   button.dataset.label ??= button.textContent;
-  button.textContent = texts().copied;
+  button.lastChild.textContent = texts().copied;
   announce(texts().copiedName.replace("{}", () => button.dataset.name ?? button.dataset.copy));
-  setTimeout(() => { button.textContent = button.dataset.label; }, 3000);
+  setTimeout(() => { button.lastChild.textContent = button.dataset.label; }, 3000);
 }
 
 function prepare(root) {
@@ -322,7 +339,7 @@ document.addEventListener("htmx:afterSettle", (event) => {
   // With `autofocus`, it would move too early, and Orca would continue to read somewhere else.
   const first = document.querySelector("[data-read-first]");
   if (first) document.activeElement.blur(); // htmx has returned the focus to the form
-  const row = keptListTop === undefined ? null : listedLinks()[lastRow];
+  const row = staysInList ? listedLinks()[lastRow] : null;
   const start = saved ?? first ?? row ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
   const message = document.querySelector("main p[role=alert]") ?? document.querySelector("p.message, #saved")?.firstChild;
   setTimeout(() => { // let the screen reader read the new page first
@@ -416,10 +433,11 @@ document.addEventListener("input", (event) => {
 // After an action on some links, the list keeps its position in the window.
 const LIST_ACTION_FORMS = "#selected, #restored, .message";
 const listTop = () => document.getElementById("links")?.getBoundingClientRect().top;
+let staysInList = false;
 let keptListTop;
 
 document.addEventListener("htmx:beforeSwap", ({ detail }) => {
-  const staysInList = detail.requestConfig.elt.matches(LIST_ACTION_FORMS) && new URL(detail.xhr.responseURL).pathname === "/ui";
+  staysInList = detail.requestConfig.elt.matches(LIST_ACTION_FORMS) && new URL(detail.xhr.responseURL).pathname === "/ui";
   keptListTop = staysInList && scrollY ? listTop() : undefined;
   if (staysInList) detail.swapOverride = "innerHTML show:none";
 });
@@ -569,8 +587,7 @@ document.addEventListener("DOMContentLoaded", () => prepare(document));
 
 document.addEventListener("htmx:afterSwap", (event) => {
   prepare(document);
-  const created = document.querySelector("[data-copy][data-new]");
-  if (created && event.detail.boosted) copyFrom(created);
+  if (newLinkButton() && event.detail.boosted) copyFrom(newLinkButton(), pendingCopy);
   if (event.target.id === "rest") complain(""); // more QR codes were loaded, perhaps after an error
 });
 
@@ -606,6 +623,9 @@ document.addEventListener("htmx:afterRequest", ({ target, detail: { xhr } }) => 
 const loaded = performance.getEntriesByType("navigation")[0]?.name;
 if (history.state?.htmx && URL.canParse(loaded) && new URL(loaded).pathname === location.pathname
     && new URL(loaded).search !== location.search) location.reload();
+
+// WebKit restores earlier pages despite `no-store`, even after signing out.
+addEventListener("pageshow", ({ persisted }) => { if (persisted) location.reload(); });
 
 const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
 const knownZone = () => document.cookie.match(/(?:^|; )timezone=([^;]*)/)?.[1] ?? "UTC";
