@@ -244,7 +244,7 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
             page.get_by_role("listitem").get_by_role("checkbox").nth(number).check()
         page.get_by_role("form", name="Change the selected links").get_by_label("Tag").fill("many changes")
         page.get_by_role("button", name="Add tag").click()
-        expect(page.get_by_text("Added “many changes” to 2 links.")).to_be_visible()
+        expect(page.get_by_text("Added the tag to 2 links.")).to_be_visible()
         page.get_by_role("link", name="many changes").first.click()
         listed = page.get_by_label("Links", exact=True).get_by_role("listitem")
         expect(listed).to_have_count(2)

@@ -197,7 +197,7 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         page.get_by_label("Shorten a link").fill(TARGET)
         page.get_by_label("Tag", exact=True).fill("most")
         page.keyboard.press("Enter")
-        expect(page.get_by_text("Added “most” to 24 links.")).to_be_visible()
+        expect(page.get_by_text("Added the tag to 24 links.")).to_be_visible()
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
         all_matching.check()
         page.get_by_role("button", name="Delete", exact=True).click()
@@ -513,3 +513,22 @@ def test_a_new_link_is_copied_if_the_browser_refuses_to_copy_later(chromium: Bro
         page.get_by_role("button", name="Shorten").click()
         expect(page.get_by_text("The URL is empty.")).to_be_visible()
         assert page.evaluate("navigator.clipboard.readText()").endswith(f"/{code}"), "an error must not clear it"
+
+
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_undo_enables_only_the_links_that_were_just_disabled(
+    chromium: Browser, system: System, has_scripts: bool
+) -> None:
+    working, stopped = create_link(system), create_link(system)
+    with new_page(chromium, java_script_enabled=has_scripts) as page:
+        assert page.request.patch(
+            f"{system.shortener}/api/v1/urls/{stopped}", data={"enabled": False}, headers=WITH_KEY
+        ).ok
+        sign_in(page, system)
+        for code in (working, stopped):
+            page.get_by_label(f"Select {code}").check()
+        page.get_by_role("button", name="Disable").click()
+        page.get_by_role("button", name="Undo").click()
+        expect(page.get_by_text("Enabled 1 link.")).to_be_visible()
+        expect(page.get_by_role("listitem").filter(has_text=stopped)).to_contain_text("disabled")
+        expect(page.get_by_role("listitem").filter(has_text=working)).not_to_contain_text("disabled")

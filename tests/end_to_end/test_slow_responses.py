@@ -102,7 +102,7 @@ def test_the_focus_stays_in_the_tag_field_so_that_keys_are_not_shortcuts(chromiu
         field.press("Enter")
         field.fill("pai")
         release(page, held)
-        expect(page.get_by_text("Added “first” to 1 link.")).to_be_visible()
+        expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
         page.keyboard.type("d")
         expect(field).to_have_value("paid")
 
@@ -243,7 +243,7 @@ def test_links_that_are_selected_during_a_change_stay_selected(chromium: Browser
         page.get_by_label(f"Select {second}").check()
         page.get_by_label(f"Select {first}").uncheck()
         release(page, held)
-        expect(page.get_by_text("Added “spring” to 1 link.")).to_be_visible()
+        expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
         expect(page.get_by_label(f"Select {first}")).not_to_be_checked()
         expect(page.get_by_label(f"Select {second}")).to_be_checked()
 
@@ -369,7 +369,7 @@ def test_a_finished_search_is_not_repeated_after_a_change(chromium: Browser, sys
         page.get_by_label(f"Select {code}").check()
         page.get_by_label("Tag", exact=True).fill("spring")
         page.keyboard.press("Enter")
-        expect(page.get_by_text("Added “spring” to 1 link.")).to_be_visible()
+        expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
         expect(page.get_by_label("Search")).to_have_value(code)
         expect(page.get_by_label(f"Select {code}")).to_be_checked()
 

@@ -487,6 +487,14 @@ async def test_the_page_explains_why_a_test_with_curl_is_not_in_the_graph(
     assert "programs such as curl" in text_of(await browser.get("/ui/links/cat"))
 
 
+async def test_the_most_clicked_links_show_their_campaign_source(
+    browser: httpx.AsyncClient, archive: DayArchive, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/?utm_source=radio", code="cat", title="Sale", tags="sale")
+    await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 4}})
+    assert "Sale · radio" in text_of(await browser.get("/ui/tags/sale"))
+
+
 async def test_a_breakdown_shows_the_share_of_each_value(
     browser: httpx.AsyncClient, archive: DayArchive, clock: Clock
 ) -> None:

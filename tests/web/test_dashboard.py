@@ -253,11 +253,6 @@ async def test_a_search_with_fewer_than_three_characters_finds_links(browser: ht
     assert "were searched" not in text_of(await browser.get("/ui?q=zz"))
 
 
-async def test_a_code_is_found_with_the_slash_that_the_list_shows(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    assert await found(browser, q="/cat") == ["cat"]
-
-
 async def test_the_list_says_that_a_short_search_skips_older_links(
     browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:

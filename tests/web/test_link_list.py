@@ -41,7 +41,7 @@ async def test_the_list_shows_the_clicks_of_each_link(
     assert "Last 30 days 7 Total clicks 3 Last click today, 10:00" in page
     assert "Last 7 days 3" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
-    assert 'href="/ui/links/cat?why=1#why"' in (await browser.get("/ui")).text
+    assert 'href="/ui/links/cat?why=1"' in (await browser.get("/ui")).text
     assert "dog created today, 10:00 example.com/ Total clicks 0" in page
 
 
@@ -363,4 +363,4 @@ async def test_saving_a_link_shows_its_state(browser: httpx.AsyncClient) -> None
 
 async def test_the_list_does_not_repeat_campaign_values(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/sale?utm_source=a&utm_medium=b&utm_campaign=sale", tags="a")
-    assert "<span>example.com/sale · b</span>" in (await browser.get("/ui")).text
+    assert "<span>example.com/sale</span> <span>· b</span>" in (await browser.get("/ui")).text

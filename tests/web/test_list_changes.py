@@ -40,7 +40,7 @@ def hidden_fields(page: httpx.Response) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("fields", "message", "query", "codes"),
     [
-        ({"action": "add_tag", "tag": "Spring"}, "Added “spring” to 2 links.", {"tag": "spring"}, {"dog", "cat1"}),
+        ({"action": "add_tag", "tag": "Spring"}, "Added the tag to 2 links.", {"tag": "spring"}, {"dog", "cat1"}),
         ({"action": "remove_tag", "tag": "sale"}, "", {"tag": "sale"}, {"cat0", "cat2", "cat3", "cat4"}),
         ({"action": "disable"}, "Disabled 2 links.", {"state": "disabled"}, {"dog", "cat1"}),
         ({"action": "set_end", "end": "2026-12-24", "zone": "UTC"}, "Changed the last day of 2 links.", {}, None),

@@ -5,8 +5,10 @@ import ctypes
 import shlex
 import shutil
 import sys
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
+from urllib.parse import quote
 
 from urlshortener.bootstrap import backends, folder_checks
 from urlshortener.bootstrap.backup import last_backup
@@ -67,11 +69,12 @@ async def check_backup(settings: Settings) -> list[Finding]:
     age = utc_now() - time
     if age > _MAX_BACKUP_AGE:
         return [note(subject, Message("the last one is %(days)s days old", days=age.days), advice)]
-    return [ok(subject, Message("the last one was made on %(day)s", day=time.date()))]
+    # The advice is still needed, because this backup may have been made by hand.
+    return [replace(ok(subject, Message("the last one was made on %(day)s", day=time.date())), advice=advice)]
 
 
 def _crontab_line(settings: Settings) -> str:
-    """Return a line for a nightly backup. It includes the settings, because cron does not know them."""
+    """Return a line for a nightly backup. It sets variables, because cron lacks the service's environment."""
     folder = str(settings.data_dir.absolute())
     defaults = _backup_variables(Settings.read({"DATA_DIR": folder}))
     changed = {name: value for name, value in _backup_variables(settings).items() if value != defaults[name]}
@@ -84,8 +87,8 @@ def _crontab_line(settings: Settings) -> str:
 def _backup_variables(settings: Settings) -> dict[str, str]:
     """Return the settings that locate the data, and those that are needed to count the events in the spool."""
     return {
-        "LINKS_URL": f"sqlite:///{Path(settings.links_url.path).absolute()}",
-        "STATS_URL": f"sqlite:///{Path(settings.stats_url.path).absolute()}",
+        "LINKS_URL": f"sqlite:///{quote(str(Path(settings.links_url.path).absolute()))}",
+        "STATS_URL": f"sqlite:///{quote(str(Path(settings.stats_url.path).absolute()))}",
         "SPOOL_DIR": str(settings.spool_dir.absolute()),
         "TIMEZONE": str(settings.timezone),
         "GEO_DATABASE": str(settings.geo_database.absolute() if settings.geo_database else ""),

@@ -39,7 +39,10 @@ async def check_public_url(settings: Settings) -> list[Finding]:
     url = settings.public_url
     if not url:
         description = Message("not set: short URLs begin with the scheme and host of the request")
-        advice = Message("Before you share links, set it to their public address, such as `https://go.example.com`.")
+        advice = Message(
+            "Before you share links, set this environment variable to the public address of the service, "
+            "such as `https://go.example.com`. Then restart the service."
+        )
         return [note("PUBLIC_URL", description, advice)]
     subject = f"PUBLIC_URL {url}"
     link = await _newest_link(settings)

@@ -36,7 +36,7 @@ class LinkFilter:
     space: str | None = None  # None: all spaces. LinkService always sets the principal's space
     codes: tuple[str, ...] | None = None  # only links with one of these codes
     short_text: str = ""  # like `text`, but of any length, and only among the newest links
-    scan_limit: int = DEFAULT_SCAN_LIMIT  # how many of the newest links are checked for `short_text`
+    scan_limit: int = DEFAULT_SCAN_LIMIT  # how many of the newest links in `scope` are checked for `short_text`
     by_words: bool = False  # the words of the text may be in any order and field; see `search_words`
 
     @property

@@ -36,7 +36,7 @@ from urlshortener.links.selection import (
 )
 from urlshortener.links.tags import TagSummary, normalise_tag
 from urlshortener.links.target_url import DEFAULT_SCHEMES
-from urlshortener.links.validation import OPTIONS, LinkValidator, NewLink, check_order
+from urlshortener.links.validation import REUSE_FIELDS, LinkValidator, NewLink, check_order
 from urlshortener.links.writer import LinkWriter
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
@@ -409,7 +409,7 @@ def _conflict(draft: Draft, taken: Collection[str], counts: Mapping[str, int]) -
 def _is_same(link: Link, draft: Draft) -> bool:
     """Return whether a link has the same options as a draft. If the client chose a code, it must match too."""
     has_code = not draft.code_was_chosen or link.code == draft.code
-    return has_code and all(getattr(link, name) == getattr(draft, name) for name in OPTIONS)
+    return has_code and all(getattr(link, name) == getattr(draft, name) for name in REUSE_FIELDS)
 
 
 def _deleted() -> Gone:

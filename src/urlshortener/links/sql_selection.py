@@ -197,7 +197,8 @@ class FilterConditions:
         if selection.target is not None:
             conditions.append(links.c.target == selection.target)
         if selection.short_text:
-            conditions += [without_index(self._has_texts(_has_text)), HAS_CODE]
+            conditions.append(HAS_CODE)  # lets SQLite use the index `links_search_text`
+            conditions.append(without_index(self._has_texts(_has_text)))
             conditions.extend(map(self._check, sorted(self._given_terms)))
         if selection.codes is not None:
             conditions.append(self.database.any_of(links.c.code, list(filter(is_link_key, selection.codes))))

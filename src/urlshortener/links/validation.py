@@ -31,7 +31,7 @@ from urlshortener.principal import Principal
 
 MAX_TITLE_LENGTH = 512
 MAX_NOTE_LENGTH = 4096
-OPTIONS = ["title", "note", "tags", "starts_at", "expires_at", "expired_url", "forward_query", "forward_path"]
+REUSE_FIELDS = ["title", "note", "tags", "starts_at", "expires_at", "expired_url", "forward_query", "forward_path"]
 """The fields of a new link that must match for an existing link to be reused."""
 
 
@@ -54,7 +54,7 @@ class NewLink:
 
 
 class LinkValidator:
-    """Converts values from clients to the form in which they are stored. Every method raises InvalidRequest."""
+    """Converts values from clients to their stored form. Raises InvalidRequest for invalid input."""
 
     def __init__(
         self, random_code: Callable[[], str], allowed_schemes: Collection[str], blocked_domains: BlockedDomains

@@ -12,12 +12,12 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.time_series import parse_zone
-from urlshortener.errors import InvalidBody, InvalidRequest
+from urlshortener.errors import InvalidBody, InvalidRequest, Unavailable
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
+from urlshortener.links.tags import normalise_tag, split_tags
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
@@ -34,8 +34,8 @@ _COUNT = re.compile("[0-9]{1,12}")
 
 # The actions for many links, and the message that the list shows after each.
 _ACTIONS = {
-    "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added “%(tag)s” to %(links)s.")),
-    "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed “%(tag)s” from %(links)s.")),
+    "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added the tag to %(links)s.")),
+    "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed the tag from %(links)s.")),
     "rename_tag": (Message("Rename the tag “%(old_tag)s” to “%(tag)s”"), Message("Renamed the tag of %(links)s.")),
     "delete_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Deleted the tag of %(links)s.")),
     "set_end": (Message("Set the last day of %(links)s to %(end)s"), Message("Changed the last day of %(links)s.")),
@@ -61,7 +61,7 @@ def message_of(query: QueryParams) -> str:
     action, count = query.get("done", ""), query.get("count", "")
     if action not in _ACTIONS or not _COUNT.fullmatch(count):
         return ""
-    return translate(_ACTIONS[action][1], links=count_links(int(count)), tag=query.get("name", "")[:MAX_TAG_LENGTH])
+    return translate(_ACTIONS[action][1], links=count_links(int(count)))
 
 
 _PAGES = {"print": QR_CODES, "download": DOWNLOAD}
@@ -131,15 +131,23 @@ class ChangePages:
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":
-            return _finished(view, form, await self._erase(principal, codes))
+            return _finished(view, "erase", await self._erase(principal, codes))
         change = _read_change(form, view)
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
+        was_enabled = await self._enabled_codes(principal, codes) if change.enabled is False else []
         count = (await self._links.change_many(principal, codes, change, own_hosts)).count
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
         # Restored links are not selected, or the next "Delete" would include them.
-        return _finished(view, form, count, () if change.restore else codes)
+        return _finished(view, form["action"], count, selected=() if change.restore else codes, disabled=was_enabled)
+
+    async def _enabled_codes(self, principal: Principal, codes: Sequence[str]) -> Sequence[str]:
+        try:
+            page = await self._links.list(principal, len(codes), None, LinkFilter(codes=tuple(codes)))
+        except Unavailable:  # disabling a link matters more than offering "Undo"
+            return []
+        return [link.code for link in page.links if link.enabled]
 
     async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
         """Erase deleted links permanently, and return their number. Links that have been restored are kept."""
@@ -171,7 +179,7 @@ class ChangePages:
         if changed.next is None:
             if form["action"] in _TAG_ACTIONS:
                 view = ListView(tag=form["tag"] if form["action"] == "rename_tag" else "")
-            return _finished(view, form, count)
+            return _finished(view, form["action"], count)
         total = max(_number(form["total"]), count)
         return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
 
@@ -251,10 +259,12 @@ async def _step(
     return await render(template, title=title, fields=fields, total=total, view=view, states=STATES, **values)
 
 
-def _finished(view: ListView, form: Mapping[str, str], count: int, selected: Sequence[str] = ()) -> Response:
-    """Return to the list. The links with these codes remain selected, for another change."""
-    tag = {"name": form["tag"].lower()[:MAX_TAG_LENGTH]} if form["action"] in ("add_tag", "remove_tag") else {}
-    return redirect(view.url_of(HOME, done=form["action"], count=count, selected=selected, **tag))
+def _finished(
+    view: ListView, action: str, count: int, selected: Sequence[str] = (), disabled: Sequence[str] = ()
+) -> Response:
+    """Return to the list. All these links remain selected, and "Undo" enables those in `disabled`."""
+    selected = [code for code in selected if code not in disabled]  # keeps the URL short
+    return redirect(view.url_of(HOME, done=action, count=count, selected=selected, disabled=disabled))
 
 
 def _day(text: str) -> str:

@@ -237,6 +237,7 @@ class LinkPages:
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),
         )
+        disabled = request.query_params.getlist("disabled")[:_LINKS_ON_A_PAGE]
         has_form = principal.has(Role.EDITOR) and not is_partial(request)
         response = await render(
             "links.html",
@@ -247,10 +248,11 @@ class LinkPages:
             parameters=PARAMETERS,
             campaigns=await self._campaigns.recent(principal) if has_form else [],
             failed=failed,
-            selected=failed.codes or request.query_params.getlist("selected"),
+            selected=failed.codes or request.query_params.getlist("selected") + disabled,
             created=await self._find_link(request, principal, "created"),
             deleted=await self._find_deleted(request, principal),
             message=message_of(request.query_params),
+            disabled=disabled,
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
             suggested_tags=common_tags(page.links),

@@ -177,8 +177,6 @@ def common_tags(links: Iterable[Link]) -> Sequence[str]:
 
 def _search_text(text: str, origin: str) -> str:
     """Replace a short URL with its code. Its scheme, subpages and query do not matter."""
-    if re.fullmatch(rf"/[\w-]{{{MIN_SEARCH_LENGTH},}}", text):  # the list shows each code with a slash
-        return text[1:]
     host = re.escape(origin.partition("://")[2])
     short_url = re.match(rf"(?:https?://)?{host}(/+[^/?#]*)", text, re.IGNORECASE)
     code = code_in_path(unquote(short_url[1])) if short_url else None

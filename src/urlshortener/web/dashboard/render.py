@@ -36,6 +36,7 @@ from urlshortener.web.dashboard.labels import (
     short_target,
     value_name,
 )
+from urlshortener.web.dashboard.utm_parameters import parameters_of
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
 _HEADERS = {
@@ -218,6 +219,7 @@ _TEMPLATES.globals |= {
     "count_links": count_links,
     "calendar_periods": calendar_periods,
     "readable_url": readable_url,
+    "parameters_of": parameters_of,
     "short_target": short_target,
     "is_loopback": is_loopback,
     "max_group_links": MAX_LINKS,

@@ -40,8 +40,8 @@ document.addEventListener("htmx:beforeSend", ({ detail: { elt, xhr } }) => {
   pendingCopy = navigator.clipboard.write([new ClipboardItem({ "text/plain": text })]).then(() => true, () => false);
 });
 
-async function copyFrom(button, started) {
-  const isCopied = started && await started || await copy(button.dataset.copy);
+async function copyFrom(button, earlyCopy) {
+  const isCopied = (earlyCopy && await earlyCopy) || await copy(button.dataset.copy);
   if (!isCopied) return complain(texts().copyFailed);
   if (document.getElementById("complaint").textContent === texts().copyFailed) complain("");
   button.dataset.label ??= button.textContent;
@@ -192,7 +192,7 @@ function sendDelayedSearch() {
 
 // "Undo" returns to the current view, which a search may have changed.
 document.addEventListener("htmx:configRequest", ({ detail }) => {
-  if (detail.elt.matches("form:has(#deleted)")) detail.path = `/ui/change${location.search}`;
+  if (detail.elt.matches("#undo")) detail.path = `/ui/change${location.search}`;
 });
 
 // ---- unsaved input
@@ -431,7 +431,7 @@ document.addEventListener("input", (event) => {
 // ---- list of links
 
 // After an action on some links, the list keeps its position in the window.
-const LIST_ACTION_FORMS = "#selected, #restored, .message";
+const LIST_ACTION_FORMS = "#selected, #restored, #undo, .message";
 const listTop = () => document.getElementById("links")?.getBoundingClientRect().top;
 let staysInList = false;
 let keptListTop;
