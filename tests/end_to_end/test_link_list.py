@@ -247,9 +247,9 @@ def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("checkbox").check()
         page.get_by_label("Tag", exact=True).fill("not wanted")
-        page.get_by_text("QR codes and expiry").click()
-        page.get_by_label("Last day", exact=True).fill("2099-01-01")
-        page.get_by_label("Last day", exact=True).press("Enter")
+        page.get_by_text("More actions").click()
+        page.locator("#selected").get_by_label("Last day").fill("2099-01-01")
+        page.locator("#selected").get_by_label("Last day").press("Enter")
         expect(page.get_by_text("Changed the last day of 1 link.")).to_be_visible()
 
 
@@ -372,7 +372,7 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
         if "narrow" in look:
             expect(page.get_by_role("button", name="Add tag")).to_be_hidden()
             page.get_by_text("Actions", exact=True).click()
-        page.get_by_text("QR codes and expiry").click()
+        page.get_by_text("More actions").click()
         page.get_by_text("Measure a campaign").click()
         _check(page)
         page.get_by_role("button", name="Delete", exact=True).click()
@@ -510,8 +510,12 @@ def test_a_new_link_is_copied_if_the_browser_refuses_to_copy_later(chromium: Bro
         sign_in(page, system)
         code = shorten(page)
         expect(page.get_by_label("New link").get_by_role("button")).to_have_text("Copied")
-        page.get_by_role("button", name="Shorten").click()
-        expect(page.get_by_text("The URL is empty.")).to_be_visible()
+        with page.expect_request(lambda request: request.method == "POST") as first:
+            for text in ("", "invalid"):
+                page.get_by_label("Shorten a link").fill(text)
+                page.keyboard.press("Enter")
+        assert "url=invalid" in str(first.value.post_data), "a second Enter must not send the empty form"
+        expect(page.get_by_label("Shorten a link")).to_have_attribute("aria-invalid", "true")
         assert page.evaluate("navigator.clipboard.readText()").endswith(f"/{code}"), "an error must not clear it"
 
 

@@ -52,8 +52,8 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
 
 
 def follow(page: httpx.Response, text: str) -> str:
-    """Return the URL of the only link with this text."""
-    [url] = re.findall(f'<a [^>]*href="([^"]+)"[^>]*>{text}</a>', page.text)
+    """Return the URL of the links with this text. They must all have the same one."""
+    [url] = set(re.findall(f'<a [^>]*href="([^"]+)"[^>]*>{text}</a>', page.text))
     return html.unescape(str(url))
 
 
@@ -240,7 +240,7 @@ def test_calendar_periods_cross_the_new_year_and_leave_out_deleted_days() -> Non
     periods = clicks.calendar_periods(date(2026, 12, 1), today)
     assert periods["Last week"] == (date(2026, 12, 21), date(2026, 12, 27))
     assert periods["Last month"] == (date(2026, 12, 1), date(2026, 12, 31))
-    assert list(clicks.calendar_periods(date(2027, 1, 1), today)) == ["Yesterday", "This month"]
+    assert list(clicks.calendar_periods(date(2027, 1, 1), today)) == ["This month", "Yesterday"]
 
 
 async def test_links_and_clicks_can_be_exported_from_the_import_page(campaign: httpx.AsyncClient) -> None:

@@ -101,7 +101,7 @@ async def test_an_error_uses_the_labels_of_both_times(browser: httpx.AsyncClient
 
 async def test_a_remembered_campaign_replaces_all_parameters(browser: httpx.AsyncClient) -> None:
     page = await shorten(browser, "https://example.com/", utm_source="ads", utm_term="shoes", fill="utm_source=news")
-    assert "will lead to https://example.com/?utm_source=news Create" in text_of(page)
+    assert "will lead to https://example.com/?utm_source=news Shorten" in text_of(page)
 
 
 async def test_a_partial_page_update_without_a_session_gets_a_401(visitor: httpx.AsyncClient) -> None:
@@ -644,7 +644,7 @@ async def test_a_tag_with_a_japanese_comma_can_be_removed(browser: httpx.AsyncCl
 async def test_the_page_of_a_link_leads_to_its_printable_qr_code(browser: httpx.AsyncClient) -> None:
     for code in ("cat", "dog"):
         await shorten(browser, "https://example.com/", code=code)
-    [url] = re.findall('href="([^"]+)">Print this QR code', (await browser.get("/ui/links/cat")).text)
+    [url] = re.findall('href="([^"]+)">Print<', (await browser.get("/ui/links/cat")).text)
     assert re.findall('class="unbroken">(.*?)<', (await browser.get(url)).text) == ["cat"]
 
 

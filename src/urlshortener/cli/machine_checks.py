@@ -69,7 +69,7 @@ async def check_backup(settings: Settings) -> list[Finding]:
     age = utc_now() - time
     if age > _MAX_BACKUP_AGE:
         return [note(subject, Message("the last one is %(days)s days old", days=age.days), advice)]
-    # The advice is still needed, because this backup may have been made by hand.
+    # Still show the crontab line, because this backup may have been made by hand.
     return [replace(ok(subject, Message("the last one was made on %(day)s", day=time.date())), advice=advice)]
 
 

@@ -135,12 +135,12 @@ class ChangePages:
         change = _read_change(form, view)
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
-        was_enabled = await self._enabled_codes(principal, codes) if change.enabled is False else []
+        newly_disabled = await self._enabled_codes(principal, codes) if change.enabled is False else []
         count = (await self._links.change_many(principal, codes, change, own_hosts)).count
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
         # Restored links are not selected, or the next "Delete" would include them.
-        return _finished(view, form["action"], count, selected=() if change.restore else codes, disabled=was_enabled)
+        return _finished(view, form["action"], count, selected=() if change.restore else codes, disabled=newly_disabled)
 
     async def _enabled_codes(self, principal: Principal, codes: Sequence[str]) -> Sequence[str]:
         try:
@@ -262,7 +262,7 @@ async def _step(
 def _finished(
     view: ListView, action: str, count: int, selected: Sequence[str] = (), disabled: Sequence[str] = ()
 ) -> Response:
-    """Return to the list. All these links remain selected, and "Undo" enables those in `disabled`."""
+    """Return to the list. The links in `selected` remain selected, and "Undo" enables those in `disabled`."""
     selected = [code for code in selected if code not in disabled]  # keeps the URL short
     return redirect(view.url_of(HOME, done=action, count=count, selected=selected, disabled=disabled))
 

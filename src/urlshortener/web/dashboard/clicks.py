@@ -70,9 +70,9 @@ def calendar_periods(oldest: date, today: date) -> Mapping[str, tuple[date, date
     monday, first_of_month = today - today.weekday() * _DAY, today.replace(day=1)
     periods = {
         Message("Last week"): (monday - 7 * _DAY, monday - _DAY),
-        Message("Yesterday"): (today - _DAY, today - _DAY),
         Message("This month"): (first_of_month, today),
         Message("Last month"): ((first_of_month - _DAY).replace(day=1), first_of_month - _DAY),
+        Message("Yesterday"): (today - _DAY, today - _DAY),
     }
     return {label: days for label, days in periods.items() if days[0] >= oldest}
 

@@ -56,7 +56,7 @@ class KeyPages:
         key = next((key for key in await self._keys.list(principal) if key.id == key_id), None)
         if key and not is_confirmed:
             question = Message("Revoke the key “%(name)s”?", name=key.name)
-            consequence = Message("Programs that use this key will stop working.")
+            consequence = Message("Programs that use this key will stop working. Its links keep working.")
             return await ask_to_confirm(KEYS, {"revoke": key_id}, question, consequence, Message("Revoke"))
         await self._keys.revoke(principal, key_id)
         return redirect(f"{KEYS}?{urlencode({'revoked': key.principal_name})}" if key else KEYS)

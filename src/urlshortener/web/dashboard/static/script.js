@@ -40,8 +40,8 @@ document.addEventListener("htmx:beforeSend", ({ detail: { elt, xhr } }) => {
   pendingCopy = navigator.clipboard.write([new ClipboardItem({ "text/plain": text })]).then(() => true, () => false);
 });
 
-async function copyFrom(button, earlyCopy) {
-  const isCopied = (earlyCopy && await earlyCopy) || await copy(button.dataset.copy);
+async function copyFrom(button, pendingCopy) {
+  const isCopied = (pendingCopy && await pendingCopy) || await copy(button.dataset.copy);
   if (!isCopied) return complain(texts().copyFailed);
   if (document.getElementById("complaint").textContent === texts().copyFailed) complain("");
   button.dataset.label ??= button.textContent;
@@ -450,6 +450,13 @@ document.addEventListener("htmx:afterSettle", () => {
 document.addEventListener("input", ({ isTrusted }) => {
   if (isTrusted) document.querySelector(".message")?.classList.remove("sticky");
 });
+
+// Pressing Enter twice must not replace the new link with an error about the empty field.
+document.addEventListener("submit", (event) => {
+  if (!event.target.matches(".shorten:has(#url:placeholder-shown)") || event.submitter?.name || !newLinkButton()) return;
+  event.preventDefault();
+  event.stopImmediatePropagation();
+}, true);
 
 // Downloads are not swapped into the page.
 document.addEventListener("submit", (event) => {
