@@ -29,8 +29,8 @@ class Finding:
         return f"{line}\n       -> {self.advice}" if self.advice else line
 
 
-def ok(subject: str, description: str) -> Finding:
-    return Finding(subject, Level.OK, description)
+def ok(subject: str, description: str, advice: str = "") -> Finding:
+    return Finding(subject, Level.OK, description, advice)
 
 
 def note(subject: str, description: str, advice: str = "") -> Finding:

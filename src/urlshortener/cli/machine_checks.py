@@ -5,7 +5,6 @@ import ctypes
 import shlex
 import shutil
 import sys
-from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from urllib.parse import quote
@@ -70,7 +69,7 @@ async def check_backup(settings: Settings) -> list[Finding]:
     if age > _MAX_BACKUP_AGE:
         return [note(subject, Message("the last one is %(days)s days old", days=age.days), advice)]
     # Still show the crontab line, because this backup may have been made by hand.
-    return [replace(ok(subject, Message("the last one was made on %(day)s", day=time.date())), advice=advice)]
+    return [ok(subject, Message("the last one was made on %(day)s", day=time.date()), advice)]
 
 
 def _crontab_line(settings: Settings) -> str:

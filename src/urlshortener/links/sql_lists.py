@@ -80,13 +80,14 @@ class SqlLinkLists:
         """
         conditions = query.filter.all()
         newest = select(links.c.created_at).where(*conditions).order_by(links.c.created_at.desc()).limit(query.limit)
-        times = []
+        cursor_times = []
         if query.after is not None:  # more matches may have the same time as the cursor
-            times.append(query.after.value)
+            cursor_times.append(query.after.value)
             newest = newest.where(links.c.created_at < query.after.value)
         found = [time for (time,) in await self._read(newest)]
         (part,) = index_ranges(query)
-        rows = await self._read(part.select_links([*conditions, links.c.created_at.in_(times + found)], query.limit))
+        has_time = links.c.created_at.in_(cursor_times + found)
+        rows = await self._read(part.select_links([*conditions, has_time], query.limit))
         if len(rows) < len(found):  # a link was changed in between, and a short page would end the list
             return await self._read_in_order(query, is_fast=False)
         return rows

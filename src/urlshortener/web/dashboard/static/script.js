@@ -431,7 +431,7 @@ document.addEventListener("input", (event) => {
 // ---- list of links
 
 // After an action on some links, the list keeps its position in the window.
-const LIST_ACTION_FORMS = "#selected, #restored, #undo, .message";
+const LIST_ACTION_FORMS = "#selected, #restored, #undo";
 const listTop = () => document.getElementById("links")?.getBoundingClientRect().top;
 let staysInList = false;
 let keptListTop;
