@@ -7,7 +7,7 @@ from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-unt
 from playwright.sync_api import Browser, Dialog, Page, expect
 
 from tests.end_to_end.client import create_link
-from tests.end_to_end.systems import WITH_KEY, System
+from tests.end_to_end.systems import System
 from tests.end_to_end.test_dashboard import (
     LOOKS,
     click,
@@ -49,27 +49,35 @@ def test_numbers_move_without_disturbing_the_reader(chromium: Browser, system: S
         expect(clicks_by_people(page)).to_have_text("3", timeout=20_000)
 
 
-def test_unsaved_settings_are_kept_when_the_period_changes(chromium: Browser, system: System) -> None:
+def test_the_tabs_of_a_link_keep_the_period_and_ask_about_unsaved_settings(chromium: Browser, system: System) -> None:
     code = create_link(system)
     with new_page(chromium) as page:
         sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.goto(f"{pages_of(system)}/ui/links/{code}?period=7d")
+        tabs = page.get_by_role("navigation", name="Link")
+        tabs.get_by_text("Settings").click()
         page.get_by_label("Title").fill("Not saved yet")
-        page.get_by_label("Enabled").uncheck()
-        change = {"url": "https://example.com/by-a-colleague"}
-        assert page.request.patch(f"{system.shortener}/api/v1/urls/{code}", data=change, headers=WITH_KEY).ok
-        for name in ("7 days", "30 days"):
-            page.get_by_role("link", name=name).click()
-            expect(page.get_by_role("link", name=name)).to_have_attribute("aria-current", "true")
-        page.get_by_text("Other periods").click()
-        for field in page.locator(".dates input").all():
-            field.fill(field.get_attribute("max") or "")
-        page.get_by_role("button", name="Show", exact=True).click()
-        expect(page.locator("nav.periods > [aria-current]")).to_have_count(0)
-        expect(page.get_by_label("Leads to")).to_have_value(change["url"])
+        page.once("dialog", lambda question: question.dismiss())
+        with page.expect_event("dialog"):
+            tabs.get_by_text("History").click()
         page.get_by_role("button", name="Save").click()
-        expect(page.get_by_role("heading", level=1)).to_have_text("Not saved yet disabled")
-        expect(page.get_by_label("Leads to")).to_have_value(change["url"])
+        expect(page.get_by_role("heading", level=1)).to_have_text("Not saved yet")
+        tabs.get_by_text("Clicks").click()
+        expect(page.get_by_role("link", name="7 days")).to_have_attribute("aria-current", "true")
+
+
+def test_utm_parameters_can_be_kept_when_the_target_is_replaced(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://example.com/old?utm_source=poster")
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
+        offer = page.get_by_label("Keep the UTM parameters")
+        expect(offer).to_be_hidden()
+        page.get_by_label("Leads to").fill("example.com/new")
+        offer.check()
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_label("Leads to")).to_have_value("https://example.com/new?utm_source=poster")
+        expect(offer).to_be_hidden()
 
 
 def test_the_browser_asks_before_unsaved_input_is_discarded(chromium: Browser, system: System) -> None:
@@ -83,7 +91,7 @@ def test_the_browser_asks_before_unsaved_input_is_discarded(chromium: Browser, s
     with new_page(chromium) as page:
         sign_in(page, system)
         page.on("dialog", stay)
-        for path, field in ((f"/ui/links/{code}", "#title"), ("/ui/import", "#table")):
+        for path, field in ((f"/ui/links/{code}?tab=settings", "#title"), ("/ui/import", "#table")):
             page.goto(pages_of(system) + path)
             page.locator(field).click()
             page.keyboard.type("typed")
@@ -103,7 +111,7 @@ def test_a_form_can_be_sent_again_after_signing_in(chromium: Browser, system: Sy
     code = create_link(system)
     with new_page(chromium, has_errors=True, java_script_enabled=has_script) as page:
         sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
         page.get_by_label("Title").fill("Typed before")
         page.context.clear_cookies()
         page.get_by_role("button", name="Save").click()
@@ -234,6 +242,8 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
     click(system, code)
     pages = (
         f"/ui/links/{code}?why=1",
+        f"/ui/links/{code}?tab=qr",
+        f"/ui/links/{code}?tab=history",
         "/ui/tags/town%20fair?period=today&browser=Chrome",
         "/ui/clicks?why=1",
         "/ui/tags?period=7d",

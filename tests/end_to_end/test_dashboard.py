@@ -116,6 +116,7 @@ def test_a_user_creates_a_link_and_sees_its_clicks(chromium: Browser, system: Sy
         expect(clicks_by_people(page)).to_have_text("0")
         click(system, code)
         expect(clicks_by_people(page)).to_have_text("1", timeout=20_000)
+        page.get_by_role("link", name="Settings", exact=True).click()
         page.get_by_label("Title").fill("My page")
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_text("Saved.")).to_be_visible()
@@ -269,9 +270,8 @@ def test_the_focus_moves_to_the_heading_of_a_new_page_or_to_a_new_key(chromium: 
 def test_the_result_of_saving_is_visible_without_scrolling(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
-        shorten(page)
-        page.get_by_role("link", name="clicks and settings").click()
-        page.get_by_role("link", name="Edit", exact=True).click()
+        code = shorten(page)
+        page.get_by_role("link", name=f"Edit {code}").click()
         expect(page.get_by_label("Leads to")).to_be_focused()
         page.get_by_label("Leads to").fill("no address")
         page.get_by_role("button", name="Save").click()
@@ -288,6 +288,7 @@ def test_everything_works_without_javascript(chromium: Browser, system: System) 
         sign_in(page, system)
         code = shorten(page)
         page.get_by_role("link", name="clicks and settings").click()
+        page.get_by_role("link", name="Settings", exact=True).click()
         page.get_by_label("Enabled").uncheck()
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
@@ -297,6 +298,7 @@ def test_everything_works_without_javascript(chromium: Browser, system: System) 
         page.get_by_role("button", name="Show").click()
         expect(page.get_by_role("listitem")).to_have_count(1)
         page.get_by_role("listitem").get_by_role("link").first.click()
+        page.get_by_role("link", name="Settings", exact=True).click()
         page.get_by_text("Delete this link").click()
         page.get_by_role("button", name=f"Delete {code}").click()
         expect(page.get_by_role("link", name=code)).to_have_count(0)
@@ -320,7 +322,7 @@ def test_the_qr_code_on_the_page_of_a_link_can_be_scanned_and_printed(chromium: 
     with new_page(chromium, java_script_enabled=False) as page:
         sign_in(page, system)
         code = shorten(page)
-        page.get_by_role("link", name="clicks and settings").click()
+        page.get_by_role("link", name="QR code").click()
         picture = page.get_by_role("img", name="QR code")
         assert read_png(picture.screenshot()).text.endswith(f"/{code}?qr")
         with page.expect_download() as download:
@@ -421,13 +423,14 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
         for query in ("q=nothing-has-this", "q=no", "tag=a+tag&sort=clicks"):
             page.goto(f"{pages_of(system)}/ui?{query}")
             _check(page)
-        view = "saved=1&period=30d&why=1&browser=Chrome"
+        view = "period=30d&why=1&browser=Chrome"
         invite(system, "a-long-name-of-a-person@subdomain.example.org")
         people_pages = ("/ui/people", "/ui/keys", "/ui/account", "/ui/activity?name=admin")
         for path in (
             f"/ui/links/{code}",
             f"/ui/links/{code}?period=12m",
             f"/ui/links/{code}?{view}",
+            f"/ui/links/{code}?tab=settings&saved=1",
             *people_pages,
             "/ui/live",
             "/ui/tags?start=a",

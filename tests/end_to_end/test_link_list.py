@@ -468,13 +468,13 @@ def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, 
     with new_page(chromium) as page:
         assert page.request.patch(f"{system.shortener}/api/v1/urls/{code}", data={"url": TARGET}, headers=WITH_KEY).ok
         sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=history")
         restore, field = page.get_by_role("link", name="Restore the old target"), page.get_by_label("Leads to")
         restore.click()
         expect(field).to_have_value("https://old.example/")
-        page.wait_for_load_state()
-        page.get_by_role("link", name="30 days").click()
+        page.get_by_role("link", name="Settings", exact=True).click()
         expect(field).to_have_value(TARGET)
+        page.get_by_role("link", name="History").click()
         restore.click()
         page.get_by_text("This is an earlier target").get_by_role("button").click()
         expect(page.get_by_text("Target: https://old.example/")).to_be_visible()

@@ -17,6 +17,9 @@ MAX_BYTES = 60_000
 PAGES = (
     "",
     "/links/link-0?period=30d&why=1",
+    "/links/link-0?tab=settings",
+    "/links/link-0?tab=qr",
+    "/links/link-0?tab=history",
     "/tags",
     "/tags/sale",
     "/clicks",

@@ -34,10 +34,10 @@ def release(page: Page, held: list[Route]) -> None:
 
 
 def save_title_slowly(page: Page, system: System) -> list[Route]:
-    """Open a new link with the period "30 days", and save the title "Saved title". Return the held request."""
+    """Open the settings of a new link, and save the title "Saved title". Return the held request."""
     path = f"/ui/links/{create_link(system)}"
     sign_in(page, system)
-    page.goto(f"{pages_of(system)}{path}?period=30d")
+    page.goto(f"{pages_of(system)}{path}?tab=settings")
     held = hold_next(page, path)
     page.get_by_label("Title").fill("Saved title")
     page.keyboard.press("Enter")

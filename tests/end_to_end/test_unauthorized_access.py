@@ -209,7 +209,7 @@ def test_a_proxy_signs_a_person_in_with_a_header_that_nobody_else_may_send(chrom
         invite(system, "ana@example.org")
         with behind_nginx(system, headers) as address, closing(chromium.new_page()) as page:
             page.goto(address)
-            page.goto(f"{address}/ui/links/{shorten(page)}")
+            page.goto(f"{address}/ui/links/{shorten(page)}?tab=history")
             expect(page.get_by_text("ana@example.org created the link")).to_be_attached()
 
             page.set_extra_http_headers({"Remote-User": "ana@example.org"})

@@ -56,10 +56,10 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await save(browser, "cat", url="https://evil.example/")
     await save(browser, "cat", title="Cat")
     url = follow(await browser.get("/ui/activity?name=admin"), "Restore the old target…")
-    form = await settings_form(browser, url.removeprefix("/ui/links/"))
+    form = await settings_form(browser, "cat", **httpx.URL(url).params)
     assert (await links.service.get(ADMIN, "cat")).target == "https://evil.example/"
     for version in ("0", "3", "99", "x"):
-        assert (await settings_form(browser, f"cat?restore={version}"))["url"] == "https://evil.example/"
+        assert (await settings_form(browser, "cat", restore=version))["url"] == "https://evil.example/"
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
 
@@ -68,10 +68,10 @@ async def test_editors_can_restore_earlier_targets(browser: httpx.AsyncClient, p
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", url="https://other.example/")
     await save(browser, "cat", url="https://example.com/")
-    [query] = re.findall(r"restore=\d+", (await browser.get("/ui/links/cat")).text)
-    assert (await settings_form(browser, f"cat?{query}"))["url"] == "https://other.example/"
+    [version] = re.findall(r"restore=(\d+)", (await browser.get("/ui/links/cat?tab=history")).text)
+    assert (await settings_form(browser, "cat", restore=version))["url"] == "https://other.example/"
     await sign_in(browser, people, Role.VIEWER)
-    assert "restore=" not in (await browser.get("/ui/links/cat")).text
+    assert "restore=" not in (await browser.get("/ui/links/cat?tab=history")).text
 
 
 async def test_an_unknown_name_stays_in_the_form(browser: httpx.AsyncClient) -> None:

@@ -13,7 +13,8 @@ async def test_the_size_of_a_page_does_not_confirm_a_guess_of_another_site(brows
 
     async def bytes_saved_by_right_guess(headers: dict[str, str]) -> int:
         right, wrong = [
-            await browser.get(f"/ui/links/cat?source={guess}", headers=headers) for guess in (SECRET, SECRET[::-1])
+            await browser.get(f"/ui/links/cat?tab=settings&source={guess}", headers=headers)
+            for guess in (SECRET, SECRET[::-1])
         ]
         return int(wrong.headers["Content-Length"]) - int(right.headers["Content-Length"])
 

@@ -67,8 +67,8 @@ class _Inputs(HTMLParser):
             self._name = ""
 
 
-async def settings_form(browser: httpx.AsyncClient, code: str) -> dict[str, str]:
-    return _Inputs((await browser.get(f"/ui/links/{code}")).text).fields
+async def settings_form(browser: httpx.AsyncClient, code: str, **query: str) -> dict[str, str]:
+    return _Inputs((await browser.get(f"/ui/links/{code}", params={"tab": "settings", **query})).text).fields
 
 
 async def save(browser: httpx.AsyncClient, code: str, **changes: str) -> httpx.Response:
@@ -466,7 +466,7 @@ async def test_settings_can_be_changed(browser: httpx.AsyncClient, links: Links)
         expires_at_time="12:00",
         enabled="",
     )
-    assert response.headers["Location"] == "/ui/links/cat?period=today&saved=1#saved"
+    assert response.headers["Location"] == "/ui/links/cat?period=today&tab=settings&saved=1#saved"
     link = await links.resolver.find("cat")
     assert link is not None
     assert (link.target, link.title, link.enabled) == ("https://other.example/", "New", False)
@@ -593,7 +593,8 @@ async def test_a_link_that_expires_in_the_year_9999_has_a_page(browser: httpx.As
     end = Change(expires_at=datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC))
     await links.service.update(ADMIN, "cat", end, own_hosts((), ()))
     browser.cookies.set("timezone", "Asia/Tokyo")
-    assert (await browser.get("/ui/links/cat")).status_code == 200
+    for tab in ("clicks", "settings", "qr", "history"):
+        assert (await browser.get(f"/ui/links/cat?tab={tab}")).status_code == 200
 
 
 async def test_a_deleted_link_can_be_restored_from_the_list(browser: httpx.AsyncClient) -> None:
@@ -644,7 +645,7 @@ async def test_a_tag_with_a_japanese_comma_can_be_removed(browser: httpx.AsyncCl
 async def test_the_page_of_a_link_leads_to_its_printable_qr_code(browser: httpx.AsyncClient) -> None:
     for code in ("cat", "dog"):
         await shorten(browser, "https://example.com/", code=code)
-    [url] = re.findall('href="([^"]+)">Print<', (await browser.get("/ui/links/cat")).text)
+    [url] = re.findall('href="([^"]+)">Print<', (await browser.get("/ui/links/cat?tab=qr")).text)
     assert re.findall('class="unbroken">(.*?)<', (await browser.get(url)).text) == ["cat"]
 
 
@@ -830,7 +831,7 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
 
 async def test_the_page_of_a_link_shows_its_qr_code(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
-    page = (await browser.get("/ui/links/cat")).text
+    page = (await browser.get("/ui/links/cat?tab=qr")).text
     (picture,) = re.findall(r'<img src="(/ui/qr/[^"]*)"', page)
     assert read_svg((await browser.get(picture)).text).text == "http://s.example/cat?qr"
     vector, pixels = [await browser.get(url) for url in re.findall(r'href="([^"]*)" download>', page)]

@@ -99,8 +99,8 @@ async def test_the_page_of_a_link_describes_its_changes(browser: httpx.AsyncClie
         clock.advance(minutes=1)
         await links.service.update(ANA, "cat", change, HOSTS)
     browser.cookies.set("timezone", "Europe/Berlin")
-    page = await browser.get("/ui/links/cat")
-    assert "<b>" not in page.text.partition('id="history"')[2]
+    page = await browser.get("/ui/links/cat?tab=history")
+    assert "<b>" not in page.text
     assert text_of(page).rpartition("History ")[2].partition(" Related links")[0] == (
         "Nov 23, 2026, 11:06 ana@example.org changed the forwarding of tracking parameters "
         "from “Pass on if the page has none” to “Never pass on”; turned on forwarding to subpages "
@@ -139,13 +139,13 @@ async def test_the_graph_marks_days_on_which_the_target_changed(
     assert ("Vertical lines" in text_of(page)) == bool(mark)
 
 
-async def test_the_page_shows_six_changes_at_a_time(browser: httpx.AsyncClient, links: Links) -> None:
+async def test_the_page_shows_ten_changes_at_a_time(browser: httpx.AsyncClient, links: Links) -> None:
     await links.service.create(ADMIN, NewLink("https://example.com/", "cat"), HOSTS)
-    for number in range(8):
+    for number in range(12):
         await links.service.update(ADMIN, "cat", Change(title=str(number)), HOSTS)
-    latest = await browser.get("/ui/links/cat?changes=nonsense")
+    latest = await browser.get("/ui/links/cat?tab=history&changes=nonsense")
     (url,) = re.findall('href="([^"]*)">Earlier changes', latest.text)
     earlier = await browser.get(html.unescape(url))
-    assert re.findall(r"to “(\d+)”", latest.text) == [str(number) for number in range(7, 1, -1)]
+    assert re.findall(r"to “(\d+)”", latest.text) == [str(number) for number in range(11, 1, -1)]
     assert re.findall(r"to “(\d+)”", earlier.text) == ["1", "0"]
     assert "Earlier changes" not in earlier.text

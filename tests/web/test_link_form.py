@@ -14,7 +14,7 @@ CAMPAIGN = "utm_source=poster&utm_campaign=a%20%26%20b&utm_term=%E9&utm_id=7"
 
 
 async def offers_parameters(browser: httpx.AsyncClient) -> bool:
-    return 'name="restore_parameters"' in (await browser.get("/ui/links/cat")).text
+    return "Add them to the new target" in (await browser.get("/ui/links/cat?tab=settings")).text
 
 
 async def replace_target(browser: httpx.AsyncClient) -> None:
@@ -96,7 +96,7 @@ async def test_an_invalid_last_day_stays_in_the_form(browser: httpx.AsyncClient,
 async def test_one_checkbox_removes_the_start_and_the_end(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", starts_at="2030-01-01", starts_at_time="10:00", expires_at="2030-01-15")
-    text = text_of(await browser.get("/ui/links/cat"))
+    text = text_of(await browser.get("/ui/links/cat?tab=history"))
     assert "scheduled from Jan 1, 2030" in text and "set the end to Jan 15, 2030" in text
     await save(browser, "cat", remove_dates="on", starts_at_time="")
     link = await links.service.get(ADMIN, "cat")

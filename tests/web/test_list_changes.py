@@ -262,7 +262,7 @@ async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded
         assert read_png(file.read("cat3.png")).text == "http://s.example/cat3?qr"
 
 
-@pytest.mark.parametrize("path", ["/ui/qr-codes", "/ui/links/dog"])
+@pytest.mark.parametrize("path", ["/ui/qr-codes", "/ui/links/dog?tab=qr"])
 async def test_pages_warn_of_qr_codes_that_only_work_on_this_computer(browser: httpx.AsyncClient, path: str) -> None:
     for host, warns in (("127.0.0.1:8080", True), ("app.localhost", True), ("[::1]:8080", True), ("s.example", False)):
         signed_in = await browser.post(
@@ -270,7 +270,7 @@ async def test_pages_warn_of_qr_codes_that_only_work_on_this_computer(browser: h
         )
         cookie = signed_in.headers["Set-Cookie"].partition(";")[0]
         page = await browser.get(path, headers={"Host": host, "Cookie": cookie})
-        assert ("Phones cannot open these QR codes" in page.text) is warns
+        assert ("Phones cannot open QR codes" in page.text) is warns
 
 
 async def test_the_size_and_the_colours_of_a_qr_code_can_be_chosen(browser: httpx.AsyncClient) -> None:

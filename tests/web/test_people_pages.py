@@ -224,7 +224,7 @@ async def test_the_pages_offer_only_what_the_role_allows(visitor: httpx.AsyncCli
     pages = {}
     for role in Role:
         await people.invite(ADMIN, ANA, role, replace_role=True)
-        pages[role] = text_of(await visitor.get("/ui")), (await visitor.get("/ui/links/cat")).text
+        pages[role] = text_of(await visitor.get("/ui")), (await visitor.get("/ui/links/cat?tab=settings")).text
     assert {role: [offer for offer in offers if offer in page] for role, (page, _) in pages.items()} == {
         Role.VIEWER: [],
         Role.EDITOR: ["Shorten a link", "Edit"],

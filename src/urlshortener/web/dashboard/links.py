@@ -1,39 +1,29 @@
-"""The pages on which links are created, found, viewed and changed."""
+"""The list of links, with the form that creates one."""
 
 import asyncio
-import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from urllib.parse import parse_qsl, urlencode
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound, Unavailable
-from urlshortener.links.link import Change, Link
+from urlshortener.errors import InvalidRequest, NotFound, Unavailable
+from urlshortener.links.link import Link
 from urlshortener.links.selection import ALL, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
-from urlshortener.links.target_url import domain_of, normalise_domain
-from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.csv_export import export_links
 from urlshortener.web.dashboard import HOME
-from urlshortener.web.dashboard.change_descriptions import describe, find_target_changes
 from urlshortener.web.dashboard.changes import FailedChange, message_of
-from urlshortener.web.dashboard.clicks import PERIODS, ClicksReader, View
-from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import read_counts
 from urlshortener.web.dashboard.link_form import (
     EMPTY_FORM,
-    FORWARD_QUERY_LABELS,
     NEW_LINK_FIELDS,
     error_messages,
-    read_changes,
     read_new_link,
-    settings_form,
     similar_link_form,
     target_of,
 )
@@ -43,14 +33,11 @@ from urlshortener.web.dashboard.qr_codes import (
     MAX_QR_CODES,
     QR_CODES_ON_A_PAGE,
     qr_codes_page,
-    read_style,
     show_qr_codes,
 )
 from urlshortener.web.dashboard.render import (
     is_partial,
     is_scripted,
-    link_url,
-    page_start,
     reader_zone,
     redirect,
     render,
@@ -58,33 +45,26 @@ from urlshortener.web.dashboard.render import (
 from urlshortener.web.dashboard.utm_parameters import (
     PARAMETERS,
     Campaigns,
-    parameters_of,
-    removed_parameters,
-    restore_parameters,
 )
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
-from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
-_MAX_CHANGES = 100  # the page shows six at a time, and the graph marks target changes
 
 
-class LinkPages:
+class ListPages:
     """Translates between HTML forms and `LinkService`. It has no rules for links of its own."""
 
     def __init__(
         self,
         links: LinkService,
         analytics: AnalyticsService,
-        clicks: ClicksReader,
         public_url: PublicUrl,
         now: Callable[[], datetime],
     ) -> None:
         self._links = links
         self._analytics = analytics
-        self._clicks = clicks
         self._public_url = public_url
         self._now = now
         self._campaigns = Campaigns(links, now)
@@ -133,43 +113,6 @@ class LinkPages:
         """Show the list again after an error, with the same links selected, and everything that was typed."""
         return await self._list_page(request, principal, EMPTY_FORM, failed=failed)
 
-    async def show(self, request: Request, principal: Principal) -> Response:
-        """Show the clicks and the settings of a link, or send its clicks as a CSV file.
-
-        If the query parameter `restore` has the version of a change, the form contains the target before that change.
-        """
-        link = await self._links.get(principal, request.path_params["code"])
-        if content := request.query_params.get("csv"):
-            view = self._view(request, link)
-            return await self._clicks.download(view, link.code, link.code, content, reader_zone(request))
-        form = settings_form(link, reader_zone(request))
-        if re.fullmatch("[0-9]{1,9}", version := request.query_params.get("restore", "")):
-            form["url"] = await self._target_before(principal, link, int(version))
-        return await self._link_page(request, principal, link, form)
-
-    async def update(self, request: Request, principal: Principal) -> Response:
-        """Change the settings of a link, or only enable, disable or delete it."""
-        form = await read_form(request)
-        if "delete" in form:
-            await self._links.delete(principal, request.path_params["code"])
-            return redirect(f"{HOME}?{urlencode({'deleted': request.path_params['code']})}")
-        link = await self._links.get(principal, request.path_params["code"])
-        own_hosts, url = self._public_url.own_hosts(request.scope), self._view(request, link).url()
-        if form.get("action") in ("enable", "disable"):
-            await self._links.update(principal, link.code, Change(enabled=form["action"] == "enable"), own_hosts)
-            return redirect(url)
-        try:
-            change = read_changes(form)
-            if "restore_parameters" in form:
-                change = await self._with_restored_parameters(principal, link, change)
-            if change != Change():
-                await self._links.update(principal, link.code, change, own_hosts)
-        except NotFound:
-            raise
-        except InvalidRequest as error:
-            return await self._link_page(request, principal, link, form, error)
-        return redirect(f"{url}&saved=1#saved")
-
     async def show_qr_codes(self, request: Request, principal: Principal) -> Response:
         """Show the QR codes of the links with the codes in the URL, or of the links that match its filters."""
         origin = self._public_url.of(request.scope)
@@ -187,39 +130,6 @@ class LinkPages:
         total = await self._links.count(principal, view.selection, MAX_QR_CODES)
         cursor = format_cursor(page.next) if page.next else None
         return await qr_codes_page(request, page.links, origin, back_url, total=total, cursor=cursor)
-
-    async def show_qr_code(self, request: Request, principal: Principal) -> Response:
-        """Send the QR code of a link as an SVG or PNG file."""
-        file_type = request.path_params["file_type"]
-        if file_type not in MEDIA_TYPES:
-            raise NotFound(Message("There is no such image."))
-        link = await self._links.get(principal, request.path_params["code"])
-        origin, style = self._public_url.of(request.scope), read_style(request)
-        try:
-            response = qr_code(origin, link.code, file_type, style)
-        except InvalidParameter:
-            return redirect(f"{link_url(link.code)}?unreadable=1&{request.url.query}#qr-code")
-        if request.query_params:  # sent by the form, which has no `download` attribute
-            response.headers["Content-Disposition"] = response.headers["Content-Disposition"].replace(
-                "inline", "attachment", 1
-            )
-        return response
-
-    async def _target_before(self, principal: Principal, link: Link, version: int) -> str:
-        """Return the target that a change replaced, or else the current one."""
-        history = await self._links.history(principal, link.code, 1, before=version + 1)
-        changes = (change for change in history.changes if change.version == version and "target" in change.fields)
-        return next((change.fields["target"][0] for change in changes), link.target)
-
-    async def _with_restored_parameters(self, principal: Principal, link: Link, change: Change) -> Change:
-        history = await self._links.history(principal, link.code, _MAX_CHANGES)
-        target = change.target if isinstance(change.target, str) else link.target
-        removed = removed_parameters(history.changes, self._now())
-        if not removed and not parameters_of(target):
-            raise InvalidRequest(
-                Message("Nothing was saved, because this page was out of date. The history shows the earlier targets.")
-            )
-        return replace(change, target=restore_parameters(target, removed))
 
     async def _list_page(
         self,
@@ -302,60 +212,3 @@ class LinkPages:
         except NotFound:
             return codes
         return []
-
-    async def _link_page(
-        self,
-        request: Request,
-        principal: Principal,
-        link: Link,
-        form: Mapping[str, str],
-        error: InvalidRequest | None = None,
-    ) -> Response:
-        zone, view = reader_zone(request), self._view(request, link)
-        clicks, explanation, history = await asyncio.gather(
-            self._clicks.read(view, link.code),
-            self._clicks.explain(view, link.code),
-            self._links.history(principal, link.code, _MAX_CHANGES),
-        )
-        part = await render_clicks(
-            view, clicks, explanation, zone, target_changes=find_target_changes(history.changes, clicks, zone)
-        )
-        if is_partial(request):
-            return refresh(request, part)
-        fields = settings_form(link, zone)
-        return await render(
-            "link.html",
-            link=link,
-            form={**dict.fromkeys(fields, ""), **form},
-            errors=error_messages(error, fields),
-            is_saved="saved" in request.query_params,
-            removed_parameters=removed_parameters(history.changes, self._now()),
-            is_unreadable="unreadable" in request.query_params,
-            qr_style=read_style(request),
-            clicks=part,
-            history=history,
-            first_change=page_start(request, "changes"),
-            describe=describe,
-            view=view,
-            periods=PERIODS,
-            days=self._clicks.available_days(is_group=False),
-            all_links=ListView(),
-            domain=_domain(link.target),
-            forward_query=FORWARD_QUERY_LABELS,
-            origin=self._public_url.of(request.scope),
-            zone=zone,
-            now=self._now(),
-        )
-
-    def _view(self, request: Request, link: Link) -> View:
-        age = self._analytics.today - link.created_at.astimezone(self._analytics.zone).date()
-        period = "today" if not age else "7d" if age < timedelta(days=7) else "30d"
-        return View.read(link_url(link.code), request.query_params, period)
-
-
-def _domain(target: str) -> str:
-    """Return the domain of a target URL, or an empty text if links cannot be filtered by it."""
-    try:
-        return normalise_domain(domain_of(target))
-    except InvalidRequest:
-        return ""

@@ -39,7 +39,8 @@ from urlshortener.web.dashboard.health import HealthPage
 from urlshortener.web.dashboard.imports import ImportPages
 from urlshortener.web.dashboard.keys import KeyPages
 from urlshortener.web.dashboard.language import language_route, translated
-from urlshortener.web.dashboard.links import LinkPages
+from urlshortener.web.dashboard.link_page import LinkPages
+from urlshortener.web.dashboard.links import ListPages
 from urlshortener.web.dashboard.live_page import LivePage
 from urlshortener.web.dashboard.people import PeoplePages
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
@@ -66,9 +67,10 @@ def dashboard_routes(
 ) -> list[Route]:
     """The routes below /ui. `systems` contains the name of each database and of the broker, for the page "Live"."""
     clicks = ClicksReader(analytics, explainer, locations)
+    lists = ListPages(links, analytics, public_url, now)
     pages = LinkPages(links, analytics, clicks, public_url, now)
     groups = GroupPages(links, analytics, clicks)
-    changes = ChangePages(links, public_url, pages.show_failed_change, now)
+    changes = ChangePages(links, public_url, lists.show_failed_change, now)
     imports = ImportPages(links, public_url)
     keys = KeyPages(api_keys, public_url, now)
     people_pages = PeoplePages(people, public_url)
@@ -78,15 +80,15 @@ def dashboard_routes(
     routes = [
         language_route(sign_in),
         *sign_in.routes(),
-        sign_in.protect(HOME, pages.show_all),
-        sign_in.protect(HOME, pages.create, "POST", Role.EDITOR),
+        sign_in.protect(HOME, lists.show_all),
+        sign_in.protect(HOME, lists.create, "POST", Role.EDITOR),
         sign_in.protect("/ui/links/{code:path}", pages.show),
         sign_in.protect("/ui/links/{code:path}", pages.update, "POST", Role.EDITOR),
         sign_in.protect(ALL_CLICKS, groups.show_all),
         sign_in.protect(TAGS, groups.show_tags),
         sign_in.protect(TAGS + "/{tag:path}", groups.show_tag),
-        sign_in.protect(DOWNLOAD, pages.download),
-        sign_in.protect(QR_CODES, pages.show_qr_codes),
+        sign_in.protect(DOWNLOAD, lists.download),
+        sign_in.protect(QR_CODES, lists.show_qr_codes),
         sign_in.protect("/ui/change", changes.show_list),
         sign_in.protect("/ui/change", changes.change, "POST", Role.EDITOR),
         sign_in.protect(LIVE, live.show, during_outage=live.show_systems),

@@ -70,15 +70,16 @@ def removed_parameters(changes: Sequence[LinkChange], now: datetime) -> Sequence
         return []
     old, new = target_changes[0].fields["target"]
     is_reverted = any(change.fields["target"][0] == new for change in target_changes)
-    return [] if is_reverted or _utm_parts(new) else _utm_parts(old)
+    return [] if is_reverted or utm_parts(new) else utm_parts(old)
 
 
 def restore_parameters(url: str, parts: Sequence[str]) -> str:
-    """Add the result of `removed_parameters` to a URL, unless the URL has campaign parameters of its own."""
-    return _replace_parameters(url, (), parts) if parts and not _utm_parts(url) else url
+    """Add the result of `utm_parts` to a URL, unless the URL has campaign parameters of its own."""
+    return _replace_parameters(url, (), parts) if parts and not utm_parts(url) else url
 
 
-def _utm_parts(url: str) -> list[str]:
+def utm_parts(url: str) -> list[str]:
+    """Return the `utm_*` parts of the query of a URL, without decoding them."""
     query = url.partition("#")[0].partition("?")[2]
     return [part for part in query.split("&") if part.startswith("utm_")]
 

@@ -58,6 +58,7 @@ function prepare(root) {
   }
   showSelection();
   showShortcuts();
+  offerParameters();
   for (const notice of root.querySelectorAll("[data-assumed-origin]")) notice.hidden = notice.dataset.assumedOrigin === location.origin;
 }
 
@@ -240,6 +241,7 @@ let keptFields = [];
 let fieldInUse; // the kept field that has the focus
 let keptComplaint = "";
 
+const pageOf = (url) => `${new URL(url).pathname} ${new URL(url).searchParams.get("tab")}`;
 const replacesFields = (request) => request.boosted || isSearch(request);
 
 document.addEventListener("htmx:beforeRequest", ({ detail }) => {
@@ -251,12 +253,12 @@ document.addEventListener("input", ({ target }) => {
   if (target.closest(SEARCH_FORM)) unappliedFilters.add(target);
 });
 
-// Keep what was changed while waiting. If the same page is loaded again, for example with another period, keep unsaved
-// settings too. Ask before another page is loaded. An earlier selection is not kept, because it may be out of sight.
+// Keep what was changed while waiting. If the same page is loaded again, for example with another filter, keep unsaved
+// input too. Ask before another page is loaded. An earlier selection is not kept, because it may be out of sight.
 document.addEventListener("htmx:beforeSwap", (event) => {
   const { boosted, requestConfig, shouldSwap, xhr } = event.detail;
   if (!shouldSwap || !replacesFields(event.detail)) return;
-  const isSamePage = new URL(xhr.responseURL).pathname === location.pathname;
+  const isSamePage = pageOf(xhr.responseURL) === pageOf(location);
   const isGet = requestConfig.verb === "get";
   if (!boosted) keptFields = [...changedSinceRequest].filter((field) => event.target.contains(field));
   else if (requestConfig.elt.matches(KEPT_FORM)) keptFields = [...changedSinceRequest];
@@ -478,6 +480,14 @@ document.addEventListener("input", (event) => {
   const form = event.target.form;
   if (form?.querySelector("[data-target]")) showTarget(form);
 });
+
+// Offer to keep the UTM parameters of a link while its new target has none.
+function offerParameters() {
+  const offer = document.getElementById("keep-parameters");
+  if (offer) offer.hidden = /^[^#]*[?&]utm_/.test(document.getElementById("url").value);
+}
+
+document.addEventListener("input", offerParameters);
 
 // ---- keyboard shortcuts
 

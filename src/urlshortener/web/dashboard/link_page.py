@@ -1,0 +1,239 @@
+"""The page of a link, with tabs for its clicks, settings, QR code and history."""
+
+import asyncio
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Any
+from urllib.parse import urlencode
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from urlshortener.analytics.service import AnalyticsService
+from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound
+from urlshortener.links.history import LinkHistory
+from urlshortener.links.link import Change, Link
+from urlshortener.links.service import LinkService
+from urlshortener.links.target_url import domain_of, normalise_domain
+from urlshortener.messages import Message
+from urlshortener.principal import Principal, Role
+from urlshortener.web.dashboard import HOME
+from urlshortener.web.dashboard.change_descriptions import describe, find_target_changes
+from urlshortener.web.dashboard.clicks import PERIODS, ClicksReader, View
+from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
+from urlshortener.web.dashboard.forms import read_form
+from urlshortener.web.dashboard.link_form import (
+    FORWARD_QUERY_LABELS,
+    error_messages,
+    read_changes,
+    settings_form,
+)
+from urlshortener.web.dashboard.list_view import ListView
+from urlshortener.web.dashboard.qr_codes import (
+    read_style,
+)
+from urlshortener.web.dashboard.render import (
+    is_partial,
+    link_url,
+    page_start,
+    reader_zone,
+    redirect,
+    render,
+)
+from urlshortener.web.dashboard.utm_parameters import (
+    parameters_of,
+    removed_parameters,
+    restore_parameters,
+    utm_parts,
+)
+from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
+
+_MAX_CHANGES = 100  # the history shows some at a time, and the graph marks target changes
+_TABS = {
+    "clicks": Message("Clicks"),
+    "settings": Message("Settings"),
+    "qr": Message("QR code"),
+    "history": Message("History"),
+}
+
+
+class LinkPages:
+    """Shows and changes one link. Only the tab "Clicks" waits for the analytics store."""
+
+    def __init__(
+        self,
+        links: LinkService,
+        analytics: AnalyticsService,
+        clicks: ClicksReader,
+        public_url: PublicUrl,
+        now: Callable[[], datetime],
+    ) -> None:
+        self._links = links
+        self._analytics = analytics
+        self._clicks = clicks
+        self._public_url = public_url
+        self._now = now
+
+    async def show(self, request: Request, principal: Principal) -> Response:
+        """Show the tab in the query parameter `tab`, or send the clicks as a CSV file.
+
+        If the query parameter `restore` has the version of a change, the settings contain the target before it.
+        """
+        link = await self._links.get(principal, request.path_params["code"])
+        tab = _chosen_tab(request, principal)
+        if tab == "clicks":
+            return await self._show_clicks(request, principal, link)
+        if tab == "settings":
+            form = settings_form(link, reader_zone(request))
+            if re.fullmatch("[0-9]{1,9}", version := request.query_params.get("restore", "")):
+                form["url"] = await self._target_before(principal, link, int(version))
+            return await self._show_settings(request, principal, link, form)
+        history = await self._links.history(principal, link.code, _MAX_CHANGES)
+        if tab == "qr":
+            values = {"qr_style": read_style(request), "is_unreadable": "unreadable" in request.query_params}
+        else:
+            values = {"first_change": page_start(request, "changes"), "describe": describe}
+        return await self._render(request, principal, link, history, tab, **values)
+
+    async def update(self, request: Request, principal: Principal) -> Response:
+        """Change the settings of a link, or only enable, disable or delete it."""
+        form = await read_form(request)
+        if "delete" in form:
+            await self._links.delete(principal, request.path_params["code"])
+            return redirect(f"{HOME}?{urlencode({'deleted': request.path_params['code']})}")
+        link = await self._links.get(principal, request.path_params["code"])
+        own_hosts, view = self._public_url.own_hosts(request.scope), self._view(request, link)
+        if form.get("action") in ("enable", "disable"):
+            await self._links.update(principal, link.code, Change(enabled=form["action"] == "enable"), own_hosts)
+            return redirect(_tab_url(view, _chosen_tab(request, principal)))
+        try:
+            change = read_changes(form)
+            if "restore_parameters" in form:
+                change = await self._with_restored_parameters(principal, link, change)
+            if change != Change():
+                await self._links.update(principal, link.code, change, own_hosts)
+        except NotFound:
+            raise
+        except InvalidRequest as error:
+            return await self._show_settings(request, principal, link, form, error)
+        return redirect(f"{_tab_url(view, 'settings')}&saved=1#saved")
+
+    async def show_qr_code(self, request: Request, principal: Principal) -> Response:
+        """Send the QR code of a link as an SVG or PNG file."""
+        file_type = request.path_params["file_type"]
+        if file_type not in MEDIA_TYPES:
+            raise NotFound(Message("There is no such image."))
+        link = await self._links.get(principal, request.path_params["code"])
+        origin, style = self._public_url.of(request.scope), read_style(request)
+        try:
+            response = qr_code(origin, link.code, file_type, style)
+        except InvalidParameter:
+            return redirect(f"{link_url(link.code)}?tab=qr&unreadable=1&{request.url.query}")
+        if request.query_params:  # sent by the form, which has no `download` attribute
+            response.headers["Content-Disposition"] = response.headers["Content-Disposition"].replace(
+                "inline", "attachment", 1
+            )
+        return response
+
+    async def _target_before(self, principal: Principal, link: Link, version: int) -> str:
+        """Return the target that a change replaced, or else the current one."""
+        history = await self._links.history(principal, link.code, 1, before=version + 1)
+        changes = (change for change in history.changes if change.version == version and "target" in change.fields)
+        return next((change.fields["target"][0] for change in changes), link.target)
+
+    async def _with_restored_parameters(self, principal: Principal, link: Link, change: Change) -> Change:
+        history = await self._links.history(principal, link.code, _MAX_CHANGES)
+        target = change.target if isinstance(change.target, str) else link.target
+        removed = utm_parts(link.target) or removed_parameters(history.changes, self._now())
+        if not removed and not parameters_of(target):
+            raise InvalidRequest(
+                Message("Nothing was saved, because this page was out of date. The history shows the earlier targets.")
+            )
+        return replace(change, target=restore_parameters(target, removed))
+
+    async def _show_clicks(self, request: Request, principal: Principal, link: Link) -> Response:
+        zone, view = reader_zone(request), self._view(request, link)
+        if content := request.query_params.get("csv"):
+            return await self._clicks.download(view, link.code, link.code, content, zone)
+        clicks, explanation, history = await asyncio.gather(
+            self._clicks.read(view, link.code),
+            self._clicks.explain(view, link.code),
+            self._links.history(principal, link.code, _MAX_CHANGES),
+        )
+        part = await render_clicks(
+            view, clicks, explanation, zone, target_changes=find_target_changes(history.changes, clicks, zone)
+        )
+        if is_partial(request):
+            return refresh(request, part)
+        days = self._clicks.available_days(is_group=False)
+        return await self._render(request, principal, link, history, "clicks", clicks=part, periods=PERIODS, days=days)
+
+    async def _show_settings(
+        self,
+        request: Request,
+        principal: Principal,
+        link: Link,
+        form: Mapping[str, str],
+        error: InvalidRequest | None = None,
+    ) -> Response:
+        history = await self._links.history(principal, link.code, _MAX_CHANGES)
+        fields = settings_form(link, reader_zone(request))
+        values = {
+            "form": {**dict.fromkeys(fields, ""), **form},
+            "errors": error_messages(error, fields),
+            "is_saved": "saved" in request.query_params,
+            "utm_parts": utm_parts(link.target),
+            "removed_parameters": removed_parameters(history.changes, self._now()),
+            "forward_query": FORWARD_QUERY_LABELS,
+        }
+        return await self._render(request, principal, link, history, "settings", **values)
+
+    async def _render(
+        self, request: Request, principal: Principal, link: Link, history: LinkHistory, tab: str, **values: Any
+    ) -> Response:
+        view = self._view(request, link)
+        return await render(
+            f"link_{tab}.html",
+            link=link,
+            history=history,
+            view=view,
+            tab=tab,
+            tabs=_tabs_for(principal),
+            tab_urls={name: _tab_url(view, name) for name in _TABS},
+            all_links=ListView(),
+            domain=_domain(link.target),
+            origin=self._public_url.of(request.scope),
+            zone=reader_zone(request),
+            now=self._now(),
+            **values,
+        )
+
+    def _view(self, request: Request, link: Link) -> View:
+        age = self._analytics.today - link.created_at.astimezone(self._analytics.zone).date()
+        period = "today" if not age else "7d" if age < timedelta(days=7) else "30d"
+        return View.read(link_url(link.code), request.query_params, period)
+
+
+def _tabs_for(principal: Principal) -> Mapping[str, str]:
+    return {name: label for name, label in _TABS.items() if name != "settings" or principal.has(Role.EDITOR)}
+
+
+def _chosen_tab(request: Request, principal: Principal) -> str:
+    tab = request.query_params.get("tab", "")
+    return tab if tab in _tabs_for(principal) else "clicks"
+
+
+def _tab_url(view: View, tab: str) -> str:
+    """Return the URL of a tab. It keeps the period and the filter of the clicks."""
+    return view.url() if tab == "clicks" else f"{view.url()}&tab={tab}"
+
+
+def _domain(target: str) -> str:
+    """Return the domain of a target URL, or an empty text if links cannot be filtered by it."""
+    try:
+        return normalise_domain(domain_of(target))
+    except InvalidRequest:
+        return ""
