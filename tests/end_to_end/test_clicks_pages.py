@@ -35,12 +35,14 @@ def test_numbers_move_without_disturbing_the_reader(chromium: Browser, system: S
         click(system, code)
         open_clicks(page, system, f"/ui/links/{code}", 1)
         page.get_by_text("Show the numbers").click()
-        page.get_by_label("Title").fill("Not saved yet")
+        page.get_by_text("Other periods").click()
+        first_day = page.locator(".dates input").first
+        first_day.fill("2026-01-02")
         click(system, code)
         expect(clicks_by_people(page)).to_have_text("2", timeout=20_000)
         expect(page.get_by_role("columnheader", name="Hour")).to_be_visible()
-        expect(page.get_by_label("Title")).to_have_value("Not saved yet")
-        expect(page.get_by_label("Title")).to_be_focused()
+        expect(first_day).to_have_value("2026-01-02")
+        expect(first_day).to_be_focused()
         page.get_by_label("Update the numbers").uncheck()
         click(system, code)
         page.wait_for_timeout(7_000)  # longer than the time between two refreshes

@@ -171,7 +171,7 @@ def test_a_person_finds_the_links_of_a_campaign_and_shares_the_list(chromium: Br
         listed.get_by_role("link", name=code, exact=True).click(
             delay=500
         )  # leaving the search box must not replace the list
-        expect(page.get_by_role("heading", name="Settings")).to_be_visible()
+        expect(page.get_by_role("link", name="Settings")).to_be_visible()
         page.go_back()
         expect(page.get_by_label("Order")).to_have_value("changed")
         expect(listed.filter(has_text=code)).to_have_count(1)

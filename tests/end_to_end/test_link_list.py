@@ -398,12 +398,12 @@ def test_keys_select_the_focused_link_if_none_is_selected(chromium: Browser, sys
 def test_a_link_is_disabled_and_enabled_at_the_top_of_its_page(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("link").first.click()
-        page.get_by_label("Note").fill("Not saved")
+        page.get_by_role("link", name="History").click()
+        expect(page.get_by_text("created the link")).to_be_visible()
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
-        expect(page.get_by_label("Note")).to_have_value("Not saved")
         page.get_by_role("button", name="Enable").click()
-        expect(page.get_by_label("Enabled: visitors are redirected")).to_be_checked()
+        expect(page.get_by_text("enabled the link")).to_be_visible()
 
 
 def test_the_second_click_of_a_double_click_is_ignored_after_the_response(chromium: Browser, system: System) -> None:

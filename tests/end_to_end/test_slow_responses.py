@@ -85,7 +85,7 @@ def test_a_link_that_is_clicked_after_saving_is_opened(chromium: Browser, system
     with new_page(chromium) as page:
         opening = hold_next(page, "/ui/clicks")
         saving = save_title_slowly(page, system)
-        page.get_by_role("link", name="Clicks", exact=True).click()
+        page.get_by_role("banner").get_by_role("link", name="Clicks").click()
         release(page, saving)
         expect(page.get_by_role("heading", level=1)).to_have_text("Saved title")
         release(page, opening)
@@ -129,7 +129,6 @@ def test_text_that_is_typed_while_saving_is_kept(chromium: Browser, system: Syst
         expect(page.get_by_role("heading", level=1)).to_have_text("Saved title")
         expect(page.get_by_label("Note")).to_have_value("Typed later")
         expect(page.locator(".saved")).to_have_count(0)
-        expect(page.get_by_role("link", name="30 days")).to_have_attribute("aria-current", "true")
 
 
 def test_the_next_url_can_be_typed_while_a_link_is_created(chromium: Browser, system: System) -> None:
@@ -291,16 +290,17 @@ def test_a_second_change_is_not_queued(chromium: Browser, system: System) -> Non
         expect(page.get_by_label(f"Select {second}")).to_be_visible()
 
 
-def test_text_is_kept_if_another_period_is_chosen_while_saving(chromium: Browser, system: System) -> None:
+def test_text_is_kept_if_another_tab_is_chosen_while_saving(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
-        choosing = hold_next(page, "period=7d")
+        choosing = hold_next(page, "tab=history")
         saving = save_title_slowly(page, system)
         page.get_by_label("Note").fill("Typed later")
-        page.get_by_role("link", name="7 days").click()
+        page.get_by_role("link", name="History").click()
         release(page, saving)
         expect(page.get_by_role("heading", level=1)).to_have_text("Saved title")
-        release(page, choosing)
-        expect(page).to_have_url(re.compile("period=7d"))
+        page.once("dialog", lambda question: question.dismiss())
+        with page.expect_event("dialog"):
+            release(page, choosing)
         expect(page.get_by_label("Note")).to_have_value("Typed later")
 
 

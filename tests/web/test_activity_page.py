@@ -51,6 +51,20 @@ async def test_each_key_leads_to_its_activity(
     assert "deleted the link" in text_of(await browser.get("/ui/activity", params={"name": "News & more"}))
 
 
+@pytest.mark.parametrize(
+    ("name", "question"), [("key News", "Revoke the key “News”?"), ("bo@example.org", "Remove bo@example.org?")]
+)
+async def test_access_can_be_revoked_from_the_page(
+    browser: httpx.AsyncClient, people: People, name: str, question: str
+) -> None:
+    for key, email in (("News", ANA), ("Shop", "bo@example.org")):
+        await browser.post("/ui/keys", data={"name": key, "role": "editor"})
+        await people.invite(ADMIN, email, Role.EDITOR)
+    page = await browser.get("/ui/activity", params={"name": name})
+    [(path, field, value)] = re.findall(r'action="(\S+)"><button [^>]*name="(\w+)" value="(\S+)"', page.text)
+    assert question in text_of(await browser.post(path, data={field: value}))
+
+
 async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", url="https://evil.example/")

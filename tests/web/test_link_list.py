@@ -361,6 +361,8 @@ async def test_saving_a_link_shows_its_state(browser: httpx.AsyncClient) -> None
     assert "Saved. disabled Target: https://example.com/" in page
 
 
-async def test_the_list_does_not_repeat_campaign_values(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/sale?utm_source=a&utm_medium=b&utm_campaign=sale", tags="a")
-    assert "<span>example.com/sale</span> <span>· b</span>" in (await browser.get("/ui")).text
+async def test_the_list_repeats_no_campaign_value_except_the_source(browser: httpx.AsyncClient) -> None:
+    await shorten(
+        browser, "https://example.com/sale?utm_source=a&utm_medium=b&utm_term=c&utm_campaign=sale", tags="a, c"
+    )
+    assert "<span>example.com/sale</span> <span>· a · b</span>" in (await browser.get("/ui")).text

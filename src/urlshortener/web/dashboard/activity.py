@@ -6,7 +6,8 @@ from datetime import UTC, datetime
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
+from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKeys
+from urlshortener.accounts.people import People
 from urlshortener.link_key import is_link_key
 from urlshortener.links.history import ChangeCursor
 from urlshortener.links.selection import LinkFilter
@@ -24,14 +25,16 @@ _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 class ActivityPage:
     """Finds changes by name, so it also works for people who were removed and keys that were revoked."""
 
-    def __init__(self, links: LinkService) -> None:
+    def __init__(self, links: LinkService, people: People, keys: ApiKeys) -> None:
         self._links = links
+        self._people = people
+        self._keys = keys
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the latest links and changes of the person or key in the query parameter `name`."""
         typed = request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
         if not typed:
-            return await render("activity.html", name="")
+            return await render("activity.html", name="", people=[], keys=[])
         before = _parse_cursor(request.query_params.get("before", ""))
         for name in (typed, KEY_NAME_PREFIX + typed):
             created = await self._links.list(principal, _MAX_RECENT_LINKS, selection=LinkFilter(created_by=name))
@@ -44,6 +47,8 @@ class ActivityPage:
         return await render(
             "activity.html",
             name=name,
+            people=[person for person in await self._people.list(principal) if person.email == name],
+            keys=[key for key in await self._keys.list(principal) if key.principal_name == name],
             created=created,
             entries=entries,
             is_first_page=before is None,

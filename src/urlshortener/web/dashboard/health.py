@@ -1,6 +1,8 @@
 """The page "Health": shows admins what `urlshortener doctor` reports."""
 
 import asyncio
+import shlex
+import sys
 from collections.abc import Awaitable, Callable, Sequence
 
 from starlette.requests import Request
@@ -25,7 +27,9 @@ class HealthPage:
         """Show all findings, problems first."""
         findings = await self._find()
         return await render(
-            "health.html", findings={level.name: [f for f in findings if f.level is level] for level in Level}
+            "health.html",
+            findings={level.name: [f for f in findings if f.level is level] for level in Level},
+            command=shlex.join([sys.executable, "-m", "urlshortener"]),
         )
 
     async def _find(self) -> Sequence[Finding]:

@@ -57,18 +57,19 @@ def readable_url(url: str) -> str:
     return _ENCODED_CHARACTER.sub(_decode_character, url)
 
 
-def short_target(url: str, shown_tags: Collection[str]) -> str:
-    """Return a target for a list. If its query has only UTM parameters, show their values without their names.
+def short_target(url: str, shown_tags: Collection[str]) -> list[str]:
+    """Return the parts of a target for a list. If its query has only UTM parameters, their values are separate parts.
 
-    Values that are already shown as a tag or in the path are left out.
+    Values that are already shown as a tag or in the path are left out, except the source: phones may hide the tags.
     """
     url = _USUAL_PREFIX.sub("", url)
     address, _, query = url.partition("?")
-    if _CAMPAIGN_QUERY.fullmatch(query):
-        values = (part.partition("=")[2].replace("%20", " ") for part in query.split("&"))
-        shown = {*shown_tags, *address.split("/")}
-        return readable_url(" · ".join((address, *(value for value in values if value not in shown))))
-    return readable_url(url)
+    if not _CAMPAIGN_QUERY.fullmatch(query):
+        return [readable_url(url)]
+    parameters = (part.partition("=") for part in query.replace("%20", " ").split("&"))
+    shown = {*shown_tags, *address.split("/")}
+    values = [value for name, _, value in parameters if name == "utm_source" or value not in shown]
+    return [readable_url(part) for part in (address, *values)]
 
 
 def _decode_character(match: re.Match[str]) -> str:

@@ -96,7 +96,7 @@ def dashboard_routes(
         sign_in.protect(KEYS, keys.submit, "POST", Role.ADMIN),
         sign_in.protect(PEOPLE, people_pages.show, role=Role.ADMIN),
         sign_in.protect(PEOPLE, people_pages.submit, "POST", Role.ADMIN),
-        sign_in.protect(ACTIVITY, ActivityPage(links).show, role=Role.ADMIN),
+        sign_in.protect(ACTIVITY, ActivityPage(links, people, api_keys).show, role=Role.ADMIN),
         sign_in.protect(HEALTH, HealthPage(examine).show, role=Role.ADMIN),
         sign_in.protect(ACCOUNT, account.show),
         sign_in.protect(ACCOUNT, account.submit, "POST"),
