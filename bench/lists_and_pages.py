@@ -90,9 +90,7 @@ _ORDERS_AND_TOTALS = {
     "total of a search that matches 1 link in 16": "q=page/a&total=true",
 }
 _SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
-    "two characters without a match, in 50,000 links": "/ui?q=福袋&older=yes",
-    "the same with an umlaut": "/ui?q=öl&older=yes",
-    "a word that every link has, and two characters without a match": "/ui?q=newsletter+zz",
+    "two common letters that no link has both": "/ui?q=u+i",
     "a tag of 1 link in 4, all without clicks, most clicks": "/ui?tag=unused&sort=clicks",
 }
 _SEARCHES = 400
@@ -217,12 +215,18 @@ def _pages(count: int) -> Mapping[str, str]:
     return {
         **{name: f"/ui?{query}" for name, query in _FILTERS.items()},
         "two characters without a match": "/ui?q=福袋",
+        "the same with an umlaut": "/ui?q=öl",
+        "one letter without a match": "/ui?q=z",
+        "two characters, 4,800 matches": "/ui?q=as",
+        "two characters, 60,000 matches, all old": "/ui?q=im",
+        "a word that every link has, and two characters without a match": "/ui?q=newsletter+zz",
         "two characters that every link has, most clicks": "/ui?q=ex&sort=clicks",
         "two words that no link has both": "/ui?q=newsletter+giraffe",
         "two words, 60,000 matches, all old": "/ui?q=newsletter+imported",
         "most clicks": "/ui?sort=clicks",
         "a tag of 1 link in 8, most clicks": "/ui?tag=shop&sort=clicks",
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
+        "settings of a link": f"/ui/links/{traffic.code_of(count)}?tab=settings",
         "clicks of a tag": f"/ui/tags/{_TAG}",
         "clicks of all links": "/ui/clicks",
         "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",

@@ -39,7 +39,7 @@ _FILTERS: Sequence[tuple[LinkFilter, Callable[[Link], bool]]] = (
         LinkFilter("often B.example su", by_words=True),
         lambda link: link.title == _TITLES[1] and "often" in link.tags and "b.example" in link.target,
     ),
-    (LinkFilter(short_text="ル 夏", by_words=True), lambda link: link.title == _TITLES[4]),
+    (LinkFilter("ル 夏", by_words=True), lambda link: link.title == _TITLES[4]),
     (LinkFilter(domain="b.example"), lambda link: "b.example" in link.target),
     (LinkFilter("sale", domain="b.example"), lambda link: link.title == _TITLES[1] and "b.example" in link.target),
     (LinkFilter("example", tag="old"), lambda link: "old" in link.tags),
@@ -48,10 +48,11 @@ _FILTERS: Sequence[tuple[LinkFilter, Callable[[Link], bool]]] = (
         LinkFilter("a.example/", created_after=later(3), created_before=later(12)),
         lambda link: "a.example" in link.target and later(3) <= link.created_at < later(12),
     ),
-    (LinkFilter(short_text="夏"), lambda link: link.title == _TITLES[4]),
-    (LinkFilter(short_text="öß", tag="often"), lambda link: link.title == _TITLES[2] and "often" in link.tags),
-    (LinkFilter(short_text="EX", tag="often"), lambda link: "often" in link.tags),
-    (LinkFilter(short_text="EX", state="deleted"), lambda link: True),
+    (LinkFilter("夏"), lambda link: link.title == _TITLES[4]),
+    (LinkFilter("öß", tag="often"), lambda link: link.title == _TITLES[2] and "often" in link.tags),
+    (LinkFilter("su", domain="b.example"), lambda link: link.title == _TITLES[1] and "b.example" in link.target),
+    (LinkFilter("EX", tag="often"), lambda link: "often" in link.tags),
+    (LinkFilter("EX", state="deleted"), lambda link: True),
     (LinkFilter(state="disabled"), lambda link: not link.enabled),
     (LinkFilter(created_before=later(9)), lambda link: link.created_at < later(9)),
     (LinkFilter(tag="often", state="deleted"), lambda link: "often" in link.tags),
@@ -128,7 +129,8 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
     async def sample(_: object, conditions: FilterConditions) -> FilterSample:
         spellings = [spelling for of_term in conditions.spellings.values() for spelling in of_term]
         parts = {text: [text[:3], text[-3:]] for spelling in spellings for text in spelling}
-        narrowed = replace(conditions, parts=parts)
+        short_word = min(conditions.short_words, default="") if estimate < 1 else ""
+        narrowed = replace(conditions, parts=parts, short_word=short_word)
         candidates = dict.fromkeys(conditions.terms, estimate)
         return FilterSample(narrowed, estimate, rest, candidates, [(later(time), True) for time in (13, 7.5, 1)])
 
@@ -151,28 +153,6 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
             assert await catalogue.store.count(selection, 4) == min(4, len(expected)), selection
 
 
-async def test_a_short_search_continues_if_a_match_is_deleted_meanwhile(
-    catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    selection, read = LinkFilter(short_text="夏"), sql_lists.SqlLinkLists._read
-    await catalogue.store.add_many([draft(f"new-{n}", title="夏", created_at=later(99 - n)) for n in range(4)])
-
-    async def delete_and_read(lists: sql_lists.SqlLinkLists, statement: Any, *, is_fast: bool = False) -> Any:
-        if "code" in statement.selected_columns:
-            await catalogue.store.delete("new-0", later(100))
-        return await read(lists, statement, is_fast=is_fast)
-
-    monkeypatch.setattr(sql_lists.SqlLinkLists, "_read", delete_and_read)
-    assert (await catalogue.read_all_pages(2, selection, CREATED))[:3] == ["new-1", "new-2", "new-3"]
-
-
-async def test_a_short_search_reaches_old_links_with_a_date(catalogue: Catalogue) -> None:
-    before = LinkFilter(created_before=later(2))
-    expected = await catalogue.read_all_pages(3, before, CREATED)
-    assert expected
-    assert await catalogue.read_all_pages(3, replace(before, short_text="ex", scan_limit=6), CREATED) == expected
-
-
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
 async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
     kind: str, request: pytest.FixtureRequest, tmp_path: Path
@@ -193,3 +173,9 @@ async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
             with_index = await find(database.search.look_up_texts([[title]], SearchScope()))
             assert title in with_index
             assert await find(database.search.contains(title)) == with_index, title
+        await store.add_many([draft("Qz", "https://example.com/#vw", title="新Q4版 J'y🐈")])
+        for text in (*titles, "Qz 新Q4版 J'y🐈 [] https://example.com/#vw"):
+            for short in {text[start : start + length] for start in range(len(text)) for length in (1, 2)}:
+                with_index = await find(database.search.look_up_texts([[short]], SearchScope()))
+                # SQLite also finds the spaces at the end of the indexed text.
+                assert short.endswith(" ") or await find(database.search.contains(short)) == with_index, short

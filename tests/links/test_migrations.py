@@ -152,7 +152,8 @@ async def test_existing_links_are_found_by_a_search_after_an_upgrade(empty_datab
     await empty_database.do(create)
     await empty_database.migrate()
     async with opened(SqlLinkRepository(empty_database.connect())) as store:
-        assert await store.find_codes(LinkFilter("ÖßE 🐈", created_after=NOW), 5) == ["cat"]
+        for text in ("ÖßE 🐈", "🐈", "m/"):
+            assert await store.find_codes(LinkFilter(text, created_after=NOW), 5) == ["cat"]
 
 
 @pytest.mark.parametrize("empty_database", ["postgresql"], indirect=True)

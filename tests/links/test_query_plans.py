@@ -168,10 +168,11 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
         assert not re.search(r"Seq Scan|\bSCAN links$", plan, re.MULTILINE), f"{name}: {plan}"
         assert name == "a deletion of expired keys" or not re.search("Sort|TEMP B-TREE", plan), f"{name}: {plan}"
     for selection, index in (
-        (LinkFilter("code4321"), r"links_search(_by_period)?\b"),
-        (LinkFilter("code4321", tag="sale"), r"links_search(_by_period)?\b"),
-        (LinkFilter(domain="evil.example"), r"(?s)links_search(_by_period)?\b.*links_expired_url"),
-        (LinkFilter(tag="sale"), "links_search_(tags|by_period)"),
+        (LinkFilter("code4321"), r"links_search\b"),
+        (LinkFilter("code4321", tag="sale"), r"links_search\b"),
+        (LinkFilter(domain="evil.example"), r"(?s)links_search\b.*links_expired_url"),
+        (LinkFilter(tag="sale"), r"links_search(_tags)?\b"),
+        (LinkFilter("example zz", by_words=True), "links_search_trigrams"),
         (LinkFilter(state="disabled"), "links_disabled"),
         (LinkFilter(state="expired"), "links_with_end"),
         (LinkFilter(state="scheduled"), "links_with_start"),
@@ -221,11 +222,13 @@ async def test_postgresql_does_not_compute_trigrams_during_a_search(database: Re
         LinkFilter("größe", space="new"),  # the statistics have no links in this space
         LinkFilter("größe", domain="evil.example", created_after=NOW),
         LinkFilter("größe", state="deleted"),
+        LinkFilter("öl", created_after=NOW),
+        LinkFilter("z"),
     ):
         await SqlLinkRepository(database).count(selection)
         plan = await database.plan(-1)
-        assert "links_search_by_period" in plan, plan
-        assert not re.search("Filter: .*links_search_trigrams", plan), plan
+        assert "Index Scan on links_search " in plan, plan
+        assert not re.search("Filter: .*links_search_(trigrams|other_endings)", plan), plan
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)

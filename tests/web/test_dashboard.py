@@ -250,41 +250,8 @@ async def test_a_search_with_fewer_than_three_characters_finds_links(browser: ht
     assert await found(browser, q="HR") == await found(browser, q="正月") == ["second"]
     assert await found(browser, q="zz") == []
     assert "second" not in (await browser.get("/ui/links.csv?q=福袋")).text
-    assert "were searched" not in text_of(await browser.get("/ui?q=zz"))
-
-
-async def test_the_list_says_that_a_short_search_skips_older_links(
-    browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("urlshortener.web.dashboard.list_view.DEFAULT_SCAN_LIMIT", 2)
-    for code in ("first", "second", "third"):
-        clock.advance(seconds=1)
-        await shorten(browser, "https://example.com/", code=code, title="福袋です")
-    assert await found(browser, q="福袋") == ["third", "second"]
-    assert "Only the newest 2 links were searched." in text_of(await browser.get("/ui?q=福袋"))
-    assert "None of the searched links matches." in text_of(await browser.get("/ui?q=zz"))
-    assert await found(browser, q="福袋で") == ["third", "second", "first"]
-    refused = await browser.post("/ui/change?q=福袋", data={"action": "delete", "all": "yes", "total": "2"})
-    assert "at least 3 characters" in text_of(refused)
-    assert len(await found(browser)) == 3
-
-
-@pytest.mark.parametrize("max_links", [2, 3])
-async def test_a_short_search_can_be_extended_to_older_links(
-    browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch, max_links: int
-) -> None:
-    monkeypatch.setattr("urlshortener.web.dashboard.list_view.DEFAULT_SCAN_LIMIT", 1)
-    monkeypatch.setattr("urlshortener.web.dashboard.list_view._MAX_SCAN_LIMIT", max_links)
-    for code in ("first", "second", "third"):
-        clock.advance(seconds=1)
-        await shorten(browser, "https://example.com/", code=code, title="Q4")
-    assert 'href="/ui?q=Q4&amp;older=yes"' in (await browser.get("/ui?q=Q4")).text
-    assert await found(browser, q="Q4", older="yes") == ["third", "second", "first"][:max_links]
-    text = text_of(await browser.get("/ui?q=Q4&older=yes"))
-    assert ("were searched" in text) == (max_links == 2)
-    assert "Search older links too" not in text
-    assert 'name="older" value="yes"' in (await browser.get("/ui?q=Q4&older=yes")).text, "sorting must keep it"
-    assert "second" in (await browser.get("/ui/links.csv?q=Q4&older=yes")).text
+    await browser.post("/ui/change?q=福袋", data={"action": "delete", "all": "yes", "total": "1"})
+    assert await found(browser) == ["second"]
 
 
 async def test_a_tag_in_the_list_leads_to_its_links(browser: httpx.AsyncClient) -> None:

@@ -1,8 +1,12 @@
 """Finds links by a text or a tag in PostgreSQL.
 
-The search index (migration 0024) has two kinds of keys for each link: the trigrams of its searched text, and the eight
+The search index (migration 0028) has these keys for each link: the trigrams of its searched text, and the eight
 periods in which it was created. A period of level n lasts 16**n seconds, so a few periods cover any range of time. The
 index cannot return links in an order, but it can return only the matches in these periods.
+
+A text of one or two characters is looked up as the ending of a trigram. Most trigrams consist of 50 usual characters,
+so all those with this ending can be listed. The index has additional keys for the endings of all other trigrams, and
+for the first two characters of the searched text.
 """
 
 import math
@@ -26,7 +30,7 @@ from sqlalchemy import (
     table,
     type_coerce,
 )
-from sqlalchemy.dialects.postgresql import ARRAY
+from sqlalchemy.dialects.postgresql import ARRAY, array
 
 from urlshortener.database.schema import (
     SEARCHED_LENGTH,
@@ -37,7 +41,7 @@ from urlshortener.database.schema import (
     searched_text,
     without_index,
 )
-from urlshortener.database.search import SearchScope, has_only_ascii_case
+from urlshortener.database.search import TRIGRAM_LENGTH, SearchScope, has_only_ascii_case
 
 _TAGS = table("links_search_tags", column("tag"), column("created_at", UtcTime()), column("link"))  # migration 0023
 _KEYS = ARRAY(BigInteger)
@@ -72,7 +76,7 @@ class PostgresqlSearch:
             periods = list(periods_between(scope.since, scope.until))
             in_time = [func.links_search_periods(links.c.created_at, type_=_KEYS).overlap(periods)]
         # Unless each alternative is one complete lookup, PostgreSQL may check it again for each link.
-        return or_(*(and_(*map(_has_trigrams, texts), *in_time) for texts in alternatives))
+        return or_(*(and_(lookup, *in_time) for texts in alternatives for lookup in _lookups(texts)))
 
     def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool] | None:
         if scope.newest is None:  # each entry of the index would need a separate lookup of its link
@@ -99,8 +103,17 @@ def _second_of(time: datetime) -> int:
     return min(max(math.floor(time.timestamp()), 0), _LAST_SECOND)
 
 
-def _has_trigrams(text: str) -> ColumnElement[bool]:
-    return func.links_search_trigrams(SEARCHED_TEXT, type_=_KEYS).contains(func.links_search_trigrams(text))
+def _lookups(texts: Sequence[str]) -> Sequence[ColumnElement[bool]]:
+    """Return conditions for the index. A link that contains all the texts meets at least one of them."""
+    trigrams = func.links_search_trigrams(SEARCHED_TEXT, type_=_KEYS)
+    if len(texts[0]) >= TRIGRAM_LENGTH:
+        return [and_(*(trigrams.contains(func.links_search_trigrams(text)) for text in texts))]
+    ending = func.right(func.lower(texts[0]), 2)  # in some locales, the lower case of İ has two characters
+    return [
+        # Without the subquery, the planner would expect that every link has one of so many keys.
+        trigrams.overlap(select(func.links_search_usual_trigrams(ending)).scalar_subquery()),
+        func.links_search_other_endings(SEARCHED_TEXT, type_=ARRAY(Text)).contains(array([ending])),
+    ]
 
 
 def _contains_in_any_case(text: str) -> ColumnElement[bool]:

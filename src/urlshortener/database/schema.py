@@ -194,7 +194,7 @@ def searched_text(start_of_target: ColumnElement[str]) -> ColumnElement[str]:
 
 
 SEARCHED_TEXT = searched_text(START_OF_TARGET)
-"""The search indexes contain the same expression (migrations 0010, 0022 and 0024)."""
+"""The search indexes contain the same expression (migrations 0022 and 0028)."""
 
 
 def without_index(condition: ColumnElement[bool]) -> ColumnElement[bool]:

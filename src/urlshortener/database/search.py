@@ -7,6 +7,8 @@ from typing import Any, Protocol
 
 from sqlalchemy import ColumnElement, TableClause
 
+TRIGRAM_LENGTH = 3
+
 
 @dataclass(frozen=True, slots=True)
 class SearchScope:
@@ -44,7 +46,7 @@ class LinkSearch(Hashable, Protocol):
     def look_up_texts(self, alternatives: Sequence[Sequence[str]], scope: SearchScope) -> ColumnElement[bool]:
         """Return a condition that uses an index to find the links that contain all texts of one of the alternatives.
 
-        It may find other links too. Each text must have at least 3 characters.
+        It may find other links too. A text that is shorter than a trigram must be the only text of its alternative.
         """
         ...
 

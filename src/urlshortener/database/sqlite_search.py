@@ -2,17 +2,22 @@
 
 Both indexes return row numbers in order, and rows are numbered in the order of their creation. So a lookup can begin
 with the newest match, and stop early.
+
+A text of one or two characters is looked up as the beginning of a trigram. The indexed text ends with two spaces, so
+that a trigram begins at each of its characters. Such a lookup returns row numbers in no particular order.
 """
 
+import sys
 from collections.abc import Sequence
 from datetime import datetime
 
-from sqlalchemy import ColumnElement, and_, column, func, literal_column, or_, select, table
+from sqlalchemy import ColumnElement, Select, and_, column, func, literal_column, or_, select, table, union_all
 
 from urlshortener.database.schema import SEARCHED_TEXT, links
-from urlshortener.database.search import SearchScope, has_only_ascii_case
+from urlshortener.database.search import TRIGRAM_LENGTH, SearchScope, has_only_ascii_case
 
 _TEXTS = table("links_search", column("rowid"), column("links_search"))  # a full-text index, see migration 0010
+_TRIGRAMS = table("links_search_trigrams", column("term"), column("doc"))  # its entries, see migration 0028
 _TAGS = table("links_search_tags", column("tag"), column("link"))  # see migration 0020
 
 _ROW: ColumnElement[int] = literal_column("links.rowid")
@@ -36,11 +41,24 @@ class SqliteSearch:
         return or_(links.c.title.contains(text, autoescape=True), in_any_case)  # the first check is faster
 
     def look_up_texts(self, alternatives: Sequence[Sequence[str]], scope: SearchScope) -> ColumnElement[bool]:
-        query = " OR ".join(" AND ".join(map(_as_phrase, texts)) for texts in alternatives)
-        return _is_among(_TEXTS.c.rowid, _TEXTS.c.links_search.match(query), scope)
+        short = [texts[0] for texts in alternatives if len(texts[0]) < TRIGRAM_LENGTH]
+        query = " OR ".join(" AND ".join(map(_as_phrase, texts)) for texts in alternatives if texts[0] not in short)
+        lookups = [select(_TEXTS.c.rowid).where(_TEXTS.c.links_search.match(query))] if query else []
+        if not short:
+            return _is_among(lookups[0], scope)
+        # The index has folded letters, except those that the Unicode tables of SQLite lack.
+        lookups += map(_with_prefix, {*short, *("".join(map(_fold, text)) for text in short)})
+        matches = select(union_all(*lookups).subquery()).distinct()
+        if scope.allows_gaps:  # sorting would read all matches
+            return _ROW.in_(matches.limit(scope.newest))
+        return _is_among(matches, scope)
 
     def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool]:
-        return _is_among(_TAGS.c.link, _TAGS.c.tag == tag, scope)
+        return _is_among(select(_TAGS.c.link).where(_TAGS.c.tag == tag), scope)
+
+
+def _with_prefix(prefix: str) -> Select[tuple[int]]:
+    return select(_TRIGRAMS.c.doc).where(_TRIGRAMS.c.term.between(prefix, prefix + 2 * chr(sys.maxunicode)))
 
 
 def _as_phrase(text: str) -> str:
@@ -60,9 +78,9 @@ def _fold(character: str) -> str:
     return next(form for form in (character.casefold(), character.lower(), character) if len(form) == 1)
 
 
-def _is_among(row: ColumnElement[int], condition: ColumnElement[bool], scope: SearchScope) -> ColumnElement[bool]:
-    """Return the condition that a search in an index finds a link. `row` is the column with the link's row number."""
-    matches = select(row).where(condition)
+def _is_among(matches: Select[tuple[int]], scope: SearchScope) -> ColumnElement[bool]:
+    """Return the condition that a search in an index finds a link. `matches` selects row numbers."""
+    (row,) = matches.selected_columns
     if scope.newest is None:
         return _ROW.in_(matches)
     if scope.until is not None:

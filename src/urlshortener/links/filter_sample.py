@@ -77,6 +77,11 @@ class FilterSample:
         matching = matching_rest = [link for link in sampled if link.matches_rest]
         for term in spellings:
             matching = _with_term(matching, term, spellings[term])
+        for of_word in conditions.short_words.values():
+            matching = _with_term(matching, "text", of_word)
+        for word, share in _short_word_shares(conditions, sampled).items():
+            if share < min(term_shares.values()):
+                conditions, term_shares["text"] = replace(conditions, short_word=word), share
         until, matches = conditions.until, set(matching)
         listed = (link for link in matching_rest if until is None or link.created_at < until)
         return cls(
@@ -121,6 +126,17 @@ class FilterSample:
         """The terms that are faster to check than to look up: most links have them, or the rest selects fewer."""
         min_share = min(max(2 * self.rest_share, RARE), _MIN_SHARE_FOR_SCAN)
         return frozenset(term for term, share in self.term_shares.items() if share >= min_share)
+
+
+def _short_word_shares(conditions: FilterConditions, sampled: Sequence[SampledLink]) -> Mapping[str, float]:
+    """Return the share of links with each short word, except for the words that are too common to look up."""
+    shares = {}
+    for word, spellings in conditions.short_words.items():
+        share = len(_with_term(sampled, "text", spellings)) / SAMPLE_SIZE
+        is_in_many_trigrams = len(word) == 1 and word.isascii()  # this makes each match much slower to find
+        if share < (RARE if is_in_many_trigrams else _MIN_SHARE_FOR_SCAN):
+            shares[word] = share
+    return shares
 
 
 def _with_term(sampled: Sequence[SampledLink], term: Term, spellings: Sequence[Spelling]) -> list[SampledLink]:

@@ -8,8 +8,7 @@ from uuid import UUID
 
 from urlshortener.links.link import Link
 
-MIN_SEARCH_LENGTH = 3  # shorter texts cannot use the search index
-DEFAULT_SCAN_LIMIT = 2_000  # few enough to check while somebody types
+MIN_SEARCH_LENGTH = 3  # in the API; a search by words has no minimum
 MAX_WORDS = 8  # a text with more words is searched for as a whole
 _PHRASE = re.compile(r'(?<!\S)["“„]([^"“”„]+)["“”]')  # phones type typographic quotation marks
 STATES = ACTIVE, SCHEDULED, EXPIRED, DISABLED = "active", "scheduled", "expired", "disabled"
@@ -35,26 +34,17 @@ class LinkFilter:
     created_by: str | None = None  # the name of a principal
     space: str | None = None  # None: all spaces. LinkService always sets the principal's space
     codes: tuple[str, ...] | None = None  # only links with one of these codes
-    short_text: str = ""  # like `text`, but of any length, and only among the newest links
-    scan_limit: int = DEFAULT_SCAN_LIMIT  # how many of the newest links in `scope` are checked for `short_text`
     by_words: bool = False  # the words of the text may be in any order and field; see `search_words`
 
     @property
     def required_texts(self) -> tuple[str, ...]:
         """The texts that a link must contain, the longest first."""
-        text = self.text or self.short_text
-        return search_words(text) if self.by_words else (text,)
+        return search_words(self.text) if self.by_words else (self.text,)
 
     @property
     def without_terms(self) -> "LinkFilter":
         """This filter without its text, tag and domain."""
         return replace(self, text="", by_words=False, tag=None, domain=None)
-
-    @property
-    def scope(self) -> "LinkFilter":
-        """The links that count towards `scan_limit`. An index returns them in order, so they are fast to count."""
-        state = DELETED if self.state == DELETED else None
-        return LinkFilter(state=state, created_before=self.created_before, space=self.space)
 
 
 ALL = LinkFilter()
@@ -93,4 +83,3 @@ class LinkPage:
 
     links: Sequence[Link]
     next: PageCursor | None
-    skips_older_links: bool = False  # whether some links were not searched, see `LinkFilter.short_text`

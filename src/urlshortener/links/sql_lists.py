@@ -52,45 +52,20 @@ class SqlLinkLists:
 
     async def page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
-        conditions = replace(await self._conditions(selection), until=until)
+        conditions = replace(self._conditions(selection), until=until)
         query = ListQuery(_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
         rows = await self._list(query)
         found = [Link(*row[:-1]) for row in rows[:limit]]
-        skips_older_links = conditions.selection.created_after != selection.created_after
         if len(rows) <= limit:
-            return LinkPage(found, None, skips_older_links)
+            return LinkPage(found, None)
         unique = found[-1].id if sort in (CREATED, CHANGED) else found[-1].code
-        return LinkPage(found, PageCursor(rows[limit - 1][-1], unique), skips_older_links)
+        return LinkPage(found, PageCursor(rows[limit - 1][-1], unique))
 
     async def _list(self, query: ListQuery) -> Rows:
-        if query.filter.selection.short_text and query.sort in (CLICKS, LAST_CLICK):
-            # Only the newest links can match, and they are rarely among the most clicked ones.
-            return await self._read(sorting_statement(query, query.filter.all(), is_rare=True))
-        if query.filter.selection.short_text and query.sort == CREATED:
-            return await self._scan_for_short_text(query)
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
             return await self._search(query)
         return await self._read_in_order(query, is_fast=query.sort == CREATED and not has_filter)
-
-    async def _scan_for_short_text(self, query: ListQuery) -> Rows:
-        """Find the creation times of the newest matches, and then read the matches with these times.
-
-        For the times, SQLite reads only the index `links_search_text`. It is faster than the table, but has no ids.
-        """
-        conditions = query.filter.all()
-        newest = select(links.c.created_at).where(*conditions).order_by(links.c.created_at.desc()).limit(query.limit)
-        cursor_times = []
-        if query.after is not None:  # more matches may have the same time as the cursor
-            cursor_times.append(query.after.value)
-            newest = newest.where(links.c.created_at < query.after.value)
-        found = [time for (time,) in await self._read(newest)]
-        (part,) = index_ranges(query)
-        has_time = links.c.created_at.in_(cursor_times + found)
-        rows = await self._read(part.select_links([*conditions, has_time], query.limit))
-        if len(rows) < len(found):  # a link was changed in between, and a short page would end the list
-            return await self._read_in_order(query, is_fast=False)
-        return rows
 
     async def _search(self, query: ListQuery) -> Rows:
         """Read a page for which no index has both the filter and the order.
@@ -156,7 +131,7 @@ class SqlLinkLists:
         return rows
 
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
-        conditions = await self._conditions(selection)
+        conditions = self._conditions(selection)
         if selection.codes is not None and sort is None:  # the index of codes is fastest
             statement = select(links.c.code).where(*conditions.all(checked=conditions.terms)).limit(limit)
             return [row[0] for row in await self._read(statement, is_fast=True)]
@@ -164,7 +139,7 @@ class SqlLinkLists:
         return [row[0] for row in await self._list(query)]
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
-        conditions = await self._conditions(selection)
+        conditions = self._conditions(selection)
         if limit is None:
             sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions)
             return await self._count(await self._for_all_matches(sample))
@@ -194,16 +169,8 @@ class SqlLinkLists:
         await asyncio.sleep(0)  # let redirects run before the next statement is built
         return sample
 
-    async def _conditions(self, selection: LinkFilter) -> FilterConditions:
-        conditions = FilterConditions(self._database, selection, self._now())
-        if not selection.short_text:
-            return conditions
-        # Find the time first. With a subquery, the database could not tell that few links have to be checked.
-        times = select(links.c.created_at).where(*replace(conditions, selection=selection.scope).rest())
-        times = times.order_by(links.c.created_at.desc())
-        oldest = await self._read(times.offset(selection.scan_limit - 1).limit(2))
-        has_older_links = len(oldest) > 1
-        return conditions.created_since(oldest[0][0]) if has_older_links else conditions
+    def _conditions(self, selection: LinkFilter) -> FilterConditions:
+        return FilterConditions(self._database, selection, self._now())
 
     async def _count(self, conditions: Conditions, limit: int | None = None) -> int:
         ((count,),) = await self._read(count_statement(conditions, limit))
@@ -228,7 +195,7 @@ def _is_worth_scanning(query: ListQuery, sample: FilterSample) -> bool:
 def _searches_of_newest_links(query: ListQuery, sample: FilterSample) -> Iterable[Conditions]:
     """Return the searches to try before all links are searched. Each finds all matches since some time."""
     conditions, limit = query.filter, query.limit
-    if query.sort != CREATED:
+    if query.sort != CREATED or not conditions.can_look_up(conditions.terms):
         return []
     if len(conditions.terms) > 1 and not sample.matching_share:
         return []  # with so few matches, a lookup could not stop early, and would take as long as finding all

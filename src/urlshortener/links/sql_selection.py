@@ -21,10 +21,10 @@ from urlshortener.database.schema import (
     links,
     without_index,
 )
-from urlshortener.database.search import LinkSearch, SearchScope
+from urlshortener.database.search import TRIGRAM_LENGTH, LinkSearch, SearchScope
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
-from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, MIN_SEARCH_LENGTH, SCHEDULED, LinkFilter
+from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter
 from urlshortener.links.target_url import escaped_spellings
 from urlshortener.principal import FIRST_SPACE
 
@@ -57,27 +57,34 @@ class FilterConditions:
     now: datetime
     until: datetime | None = None  # if set, lookups may skip links that were created later
     parts: Mapping[str, Sequence[str]] = field(default_factory=dict)  # only these parts of a text are looked up
+    short_word: str = ""  # if set, this word of the text is looked up instead of all terms
 
     @property
     def terms(self) -> frozenset[Term]:
-        """The terms that may be looked up. A short text is searched in few links, so checking each is then faster."""
-        return frozenset() if self.selection.short_text else self._given_terms
-
-    @property
-    def _given_terms(self) -> frozenset[Term]:
+        """The terms that the filter has."""
         values = self.selection.text or None, self.selection.tag, self.selection.domain
         return frozenset(term for term, value in zip(_TERMS, values, strict=True) if value is not None)
 
     @property
     def spellings(self) -> Mapping[Term, Sequence[Spelling]]:
-        """For each term, the ways in which it can appear in the searched text of a link."""
-        words = [word for word in self.selection.required_texts if len(word) >= MIN_SEARCH_LENGTH]
+        """For each term, the ways in which it can appear in the searched text of a link, without `short_words`."""
+        words = [word for word in self.selection.required_texts if len(word) >= TRIGRAM_LENGTH]
         spellings: dict[Term, Sequence[Spelling]] = {
             "text": list(product(*map(_spellings_of, words[:_MAX_LOOKED_UP_WORDS]))),
             "tag": [(_as_json(self.selection.tag or ""),)],
             "domain": [(f"{before}{self.selection.domain}",) for before in "/."],
         }
         return {term: spellings[term] for term in self.terms}
+
+    @property
+    def short_words(self) -> Mapping[str, Sequence[Spelling]]:
+        """The words of one or two characters, with their spellings. Such a word can only be looked up on its own."""
+        words = (word for word in self.selection.required_texts if 0 < len(word) < TRIGRAM_LENGTH)
+        return {word: [(text,) for text in _spellings_of(word)] for word in words}
+
+    def can_look_up(self, terms: Collection[Term]) -> bool:
+        """Whether these terms contain anything to look up. A text of short words does not, unless one was chosen."""
+        return all(self._alternatives(terms))
 
     @property
     def can_search_newest(self) -> bool:
@@ -134,8 +141,8 @@ class FilterConditions:
 
     def _look_up(self, terms: Collection[Term], newest: int | None = None, *, allows_gaps: bool = False) -> Conditions:
         """Return the conditions of the filter, but only for these terms. They are looked up in an index."""
-        if not terms:
-            return self.rest()
+        if not self.can_look_up(terms):
+            return [*self.rest(), *map(self._check, terms)]
         # With another index, PostgreSQL would compute the trigrams of each link, and SQLite would read too many links.
         rest = without_index(and_(*self.rest()))
         until = min(filter(None, (self.until, self.selection.created_before)), default=None)
@@ -143,7 +150,7 @@ class FilterConditions:
         has_tag = self.database.search.look_up_tag(self.selection.tag or "", scope) if self.terms == {"tag"} else None
         if has_tag is not None:
             return [has_tag, rest]
-        is_found = self._look_up_texts(terms, scope)
+        is_found = self.database.search.look_up_texts(self._alternatives(terms), scope)
         checks = [rest, *map(self._recheck, sorted(terms))]
         if "domain" not in terms:
             return [is_found, *checks]
@@ -154,11 +161,12 @@ class FilterConditions:
         oldest = select(func.min(links.c.created_at)).where(is_found).correlate(None)
         return [*conditions, without_index(links.c.created_at > oldest.scalar_subquery())]
 
-    def _look_up_texts(self, terms: Collection[Term], scope: SearchScope) -> ColumnElement[bool]:
-        """Look up all terms in the search index. Combining it with the index of tags would be slower."""
+    def _alternatives(self, terms: Collection[Term]) -> Sequence[Sequence[str]]:
+        """Return what to look up in the search index. Combining it with the index of tags would be slower."""
+        if self.short_word and "text" in terms:
+            return [self.parts_of(spelling) for spelling in self.short_words[self.short_word]]
         combinations = product(*(self.spellings[term] for term in sorted(terms)))
-        alternatives = [self.parts_of(chain(*spellings)) for spellings in combinations]
-        return self.database.search.look_up_texts(alternatives, scope)
+        return [self.parts_of(chain(*spellings)) for spellings in combinations]
 
     def _recheck(self, term: Term) -> ColumnElement[bool]:
         """Like `_check`, for links that an index has found. It is faster if most of them have the term."""
@@ -196,10 +204,6 @@ class FilterConditions:
             conditions.append(links.c.created_by == selection.created_by)
         if selection.target is not None:
             conditions.append(links.c.target == selection.target)
-        if selection.short_text:
-            conditions.append(HAS_CODE)  # lets SQLite use the index `links_search_text`
-            conditions.append(without_index(self._has_texts(_has_text)))
-            conditions.extend(map(self._check, sorted(self._given_terms)))
         if selection.codes is not None:
             conditions.append(self.database.any_of(links.c.code, list(filter(is_link_key, selection.codes))))
         return conditions

@@ -8,7 +8,8 @@ the text that narrow down the search, and to check the whole text in the links t
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 
-_TRIGRAM = 3
+from urlshortener.database.search import TRIGRAM_LENGTH
+
 _MAX_USEFUL_SHARE = 0.2  # a trigram in a larger share of links makes a search for a rare text slower instead of faster
 _MIN_RELIABLE_SHARE = 0.05  # below this share, the sample has too few links to show which trigrams are redundant
 
@@ -26,6 +27,8 @@ class TextSample:
 
     def share_found(self, *texts: str) -> float:
         """Return the share of links that have all trigrams of these texts, from 0 to 1."""
+        if not texts:
+            return 1.0
         found = (self._find(trigram.lower()) for text in texts for trigram in _trigrams(text))
         return len(set.intersection(*found)) / self._size
 
@@ -44,9 +47,9 @@ class TextSample:
     def _shortest_part(self, text: str) -> str:
         """Shorten a text at both ends, as long as no more links in the sample contain it."""
         share = self._share_with(text)
-        while len(text) > _TRIGRAM and self._share_with(text[1:]) == share:
+        while len(text) > TRIGRAM_LENGTH and self._share_with(text[1:]) == share:
             text = text[1:]
-        while len(text) > _TRIGRAM and self._share_with(text[:-1]) == share:
+        while len(text) > TRIGRAM_LENGTH and self._share_with(text[:-1]) == share:
             text = text[:-1]
         return text
 
@@ -60,7 +63,7 @@ class TextSample:
         for is_rare, group in groupby(range(len(shares)), lambda start: shares[start] <= _MAX_USEFUL_SHARE):
             if is_rare:
                 rare = list(group)
-                yield text[rare[0] : rare[-1] + _TRIGRAM]
+                yield text[rare[0] : rare[-1] + TRIGRAM_LENGTH]
 
     def _fewest_trigrams(self, text: str) -> Sequence[str]:
         """Return a few trigrams of a text that find the same links in the sample as all of its trigrams."""
@@ -72,4 +75,4 @@ class TextSample:
 
 
 def _trigrams(text: str) -> Sequence[str]:
-    return [text[start : start + _TRIGRAM] for start in range(len(text) - _TRIGRAM + 1)] or [text]
+    return [text[start : start + TRIGRAM_LENGTH] for start in range(len(text) - TRIGRAM_LENGTH + 1)] or [text]

@@ -101,7 +101,7 @@ class LinkValidator:
     def check_filter(self, principal: Principal, selection: LinkFilter) -> LinkFilter:
         """Return the filter as it is applied to stored links. It selects only links in the principal's space."""
         text = selection.text if selection.by_words else normalise_search(selection.text)
-        if text and len(dataclasses.replace(selection, text=text).required_texts[0]) < MIN_SEARCH_LENGTH:
+        if not selection.by_words and 0 < len(text) < MIN_SEARCH_LENGTH:
             raise InvalidParameter(Message("q must have at least %(min)s characters.", min=MIN_SEARCH_LENGTH), "q")
         if "\0" in text:
             raise InvalidParameter(Message("q must not contain NUL."), "q")
@@ -123,8 +123,6 @@ class LinkValidator:
         selection = self.check_filter(principal, selection)
         if selection == LinkFilter(space=principal.space):
             raise InvalidBody(Message("filter must contain at least one field."), "filter")
-        if selection.short_text:  # deleting matches would bring older links into the search
-            raise InvalidBody(Message("q must have at least %(min)s characters.", min=MIN_SEARCH_LENGTH), "q")
         return selection
 
     def check_change(self, change: Change, own_hosts: OwnHosts, now: datetime) -> Change:

@@ -168,7 +168,6 @@ class ListPages:
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
-            search_limit=view.selection.scan_limit if page.skips_older_links else None,
             counts=counts,
             view=view,
             states=STATES,

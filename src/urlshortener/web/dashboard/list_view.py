@@ -19,22 +19,18 @@ from urlshortener.links.selection import (
     CHANGED,
     CLICKS,
     CREATED,
-    DEFAULT_SCAN_LIMIT,
     DELETED,
     DISABLED,
     EXPIRED,
     LAST_CLICK,
-    MIN_SEARCH_LENGTH,
     SCHEDULED,
     LinkFilter,
-    normalise_search,
     search_words,
 )
 from urlshortener.links.target_url import normalise_domain
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
 
-_MAX_SCAN_LIMIT = 50_000  # a search in a million links would keep all other searches waiting for seconds
 _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
@@ -70,7 +66,6 @@ class ListView:
     until: date | None = None  # only links created on or before this day
     sort: str = CREATED  # a key of SORTS
     period: str = ""  # a key of PERIODS
-    older: str = ""  # `yes` to look for a short text in older links too
     after: str = ""  # the cursor of the page
     zone: tzinfo = UTC  # of the reader; not a parameter
 
@@ -93,22 +88,9 @@ class ListView:
             _parse_day(query.get("until", "")),
             sort if sort in SORTS else CREATED,
             period if period in PERIODS else "",
-            "yes" if query.get("older") == "yes" else "",
             query.get("after", ""),
             zone,
         )
-
-    @property
-    def short_text(self) -> str:
-        """The search text if its words are too short for the search index, or else an empty string."""
-        if len(search_words(self.q)[0]) >= MIN_SEARCH_LENGTH:
-            return ""
-        return self.q if self._is_by_words else normalise_search(self.q)
-
-    @property
-    def _is_by_words(self) -> bool:
-        """Whether the search text has several words, or a phrase in typographic quotation marks."""
-        return search_words(self.q) != (normalise_search(self.q),)
 
     @property
     def searched_domain(self) -> str:
@@ -136,11 +118,10 @@ class ListView:
     @property
     def selection(self) -> LinkFilter:
         """The filter for this view."""
+        text = self.q if any(search_words(self.q)) else ""
         return LinkFilter(
-            text="" if self.short_text else self.q,
-            short_text=self.short_text,
-            scan_limit=_MAX_SCAN_LIMIT if self.short_text and self.older else DEFAULT_SCAN_LIMIT,
-            by_words=self._is_by_words,
+            text=text,
+            by_words=bool(text),
             tag=self.tag or None,
             domain=self.domain or None,
             target=self.target or None,

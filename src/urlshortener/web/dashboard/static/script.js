@@ -355,7 +355,7 @@ document.addEventListener("htmx:afterSettle", (event) => {
 });
 
 document.addEventListener("htmx:afterSettle", (event) => {
-  if (event.target.id === "links") announce(document.querySelector("#incomplete-search, #total, #links .empty p")?.textContent ?? "");
+  if (event.target.id === "links") announce(document.querySelector("#total, #links .empty p")?.textContent ?? "");
 });
 
 // Clicks
