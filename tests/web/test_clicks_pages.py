@@ -96,9 +96,9 @@ async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatc
 
 async def test_a_filtered_page_shows_no_tables_that_the_filter_does_not_apply_to(campaign: httpx.AsyncClient) -> None:
     filtered = await campaign.get("/ui/clicks?source=direct")
-    assert re.findall("<caption>([^<]+)", filtered.text) == ["Most clicked links", "Source"]
+    assert re.findall("<caption>([^<]+)", filtered.text) == ["Most clicked links", "Referrer"]
     unfiltered = await campaign.get(follow(filtered, "Remove the filter to see all tables."))
-    assert {"Most clicked links", "Source", "Country"} <= set(re.findall("<caption>([^<]+)", unfiltered.text))
+    assert {"Most clicked links", "Referrer", "Country"} <= set(re.findall("<caption>([^<]+)", unfiltered.text))
 
 
 @pytest.mark.parametrize(("path", "expected"), [("/ui/clicks", ["cat", "fox"]), ("/ui/tags/spring%20sale", ["cat"])])
@@ -180,7 +180,7 @@ async def test_the_download_of_tags_marks_incomplete_numbers(
 @pytest.mark.parametrize("query", ["from=2026-03-01&to=2026-03-05", "period=12m"])
 async def test_the_list_of_tags_shows_30_days_instead_of_older_ones(campaign: httpx.AsyncClient, query: str) -> None:
     all_links = await campaign.get(f"/ui/clicks?{query}")
-    tags = await campaign.get(follow(all_links, "Compare campaigns, channels and other tags"))
+    tags = await campaign.get(follow(all_links, "Compare tags"))
     assert "Oct 25, 2026 – Nov 23, 2026" in text_of(tags)
 
 

@@ -7,7 +7,8 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.test_dashboard import save, settings_form, shorten, text_of
+from tests.web.test_clicks_pages import follow
+from tests.web.test_dashboard import found, save, settings_form, shorten, text_of
 from urlshortener.principal import ADMIN
 
 CAMPAIGN = "utm_source=poster&utm_campaign=a%20%26%20b&utm_term=%E9&utm_id=7"
@@ -124,3 +125,17 @@ async def test_the_page_of_a_disabled_link_says_who_disabled_it(browser: httpx.A
     await save(browser, "cat", enabled="")
     await save(browser, "cat", title="Cat")
     assert text_of(await browser.get("/ui/links/cat")).count("Disabled by admin, Nov 23") == 1
+
+
+async def test_the_old_target_is_offered_right_after_it_was_replaced(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/old", code="cat")
+    saved = await save(browser, "cat", url="https://example.com/new")
+    url = httpx.URL(follow(await browser.get(saved.headers["Location"]), "Restore the old target…"))
+    assert (await settings_form(browser, "cat", **url.params))["url"] == "https://example.com/old"
+
+
+async def test_a_link_leads_to_the_links_of_other_channels(browser: httpx.AsyncClient) -> None:
+    for code, page in (("poster", "sale"), ("flyer", "sale"), ("mail", "jobs")):
+        await shorten(browser, f"https://example.com/{page}?utm_source={code}", code=code)
+    url = httpx.URL(follow(await browser.get("/ui/links/poster"), "Search for this URL without its parameters"))
+    assert {*await found(browser, **url.params)} == {"poster", "flyer"}

@@ -21,7 +21,7 @@ _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
 ROLE_NAMES = {Role.VIEWER: Message("Viewer"), Role.EDITOR: Message("Editor"), Role.ADMIN: Message("Admin")}
 
 DIMENSION_NAMES = {
-    "source": Message("Source"),
+    "source": Message("Referrer"),
     "country": Message("Country"),
     "browser": Message("Browser"),
     "system": Message("System"),
@@ -60,7 +60,7 @@ def readable_url(url: str) -> str:
 def short_target(url: str, shown_tags: Collection[str]) -> list[str]:
     """Return the parts of a target for a list. If its query has only UTM parameters, their values are separate parts.
 
-    Values that are already shown as a tag or in the path are left out, except the source: phones may hide the tags.
+    Values that are already shown as a tag or in the path are left out, except the source: phones hide the tags.
     """
     url = _USUAL_PREFIX.sub("", url)
     address, _, query = url.partition("?")
