@@ -12,7 +12,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import RETENTION, Clock, access_event
-from tests.web.test_dashboard import figures, shorten, text_of
+from tests.web.pages import figures, shorten, text_of
 from tests.web.test_list_changes import hidden_fields
 from urlshortener.analytics import link_groups
 from urlshortener.analytics.access_record import day_number

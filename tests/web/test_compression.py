@@ -2,7 +2,7 @@
 
 import httpx
 
-from tests.web.test_dashboard import shorten
+from tests.web.pages import shorten
 
 SECRET = "q7Zk2LwX9vRb4TnYc5Hs8DmJ1gPf6VxA3eUo0KiNtBzQyWrE"
 NOISE = 12  # bytes: the page contains a hash of its content

@@ -1,19 +1,15 @@
-"""The dashboard pages at /ui, requested like from a browser without JavaScript."""
+"""Creating and finding links at /ui, and what all pages have in common."""
 
 import html
 import re
-from datetime import UTC, datetime, timedelta
-from html.parser import HTMLParser
+from datetime import timedelta
 from pathlib import Path
-from typing import Any
 
 import httpx
 import pytest
 
-from tests.web.conftest import API_KEY, Clock, Links, access_event
-from tests.web.test_qr_codes import read_png, read_svg
-from urlshortener.accounts.people import People
-from urlshortener.accounts.sessions import Sessions
+from tests.web.conftest import Clock, Links
+from tests.web.pages import created_code, found, save, shorten, text_of
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.link_clicks import LinkClicks
@@ -29,176 +25,9 @@ from urlshortener.web.translation import LANGUAGES
 from urlshortener.web.trusted_proxies import TrustedProxies
 
 
-async def shorten(browser: httpx.AsyncClient, url: str, **fields: str) -> httpx.Response:
-    return await browser.post("/ui", data={"url": url, **fields})
-
-
-async def created_code(response: httpx.Response) -> str:
-    assert response.status_code == 303, response.text
-    return response.headers["Location"].removeprefix("/ui?created=")
-
-
-class _Inputs(HTMLParser):
-    """The fields that a browser sends when the settings form of a link is submitted."""
-
-    def __init__(self, page: str) -> None:
-        super().__init__()
-        self.fields: dict[str, str] = {}
-        self._name = ""  # of the current select or textarea
-        self.feed(page.partition('action="/ui/links/')[2])
-
-    def handle_starttag(self, tag: str, attributes: list[tuple[str, str | None]]) -> None:
-        given = dict(attributes)
-        name = given.get("name") or ""
-        if tag in ("select", "textarea"):
-            self._name = name
-            self.fields[name] = ""
-        elif tag == "option" and "selected" in given:
-            self.fields[self._name] = given["value"] or ""
-        elif tag == "input" and name and (given.get("type") != "checkbox" or "checked" in given):
-            self.fields[name] = given.get("value") or ("on" if given.get("type") == "checkbox" else "")
-
-    def handle_data(self, data: str) -> None:
-        if self.lasttag == "textarea" and self._name:
-            self.fields[self._name] = data.removeprefix("\n")
-
-    def handle_endtag(self, tag: str) -> None:
-        if tag == "textarea":
-            self._name = ""
-
-
-async def settings_form(browser: httpx.AsyncClient, code: str, **query: str) -> dict[str, str]:
-    return _Inputs((await browser.get(f"/ui/links/{code}", params={"tab": "settings", **query})).text).fields
-
-
-async def save(browser: httpx.AsyncClient, code: str, **changes: str) -> httpx.Response:
-    """Open the page of a link, change some fields, and save. An empty `enabled` clears the checkbox."""
-    fields = {**await settings_form(browser, code), **changes}
-    return await browser.post(f"/ui/links/{code}", data={k: v for k, v in fields.items() if k != "enabled" or v})
-
-
-@pytest.mark.parametrize("path", ["/ui", "/ui/links/cat"])
-async def test_pages_redirect_to_the_sign_in_page_without_a_session(visitor: httpx.AsyncClient, path: str) -> None:
-    response = await visitor.get(path)
-    assert (response.status_code, response.headers["Location"].partition("?")[0]) == (303, "/ui/sign-in")
-
-
-@pytest.mark.parametrize("path", ["/ui", "/ui/links/cat"])
-async def test_a_form_without_a_session_is_not_redirected(visitor: httpx.AsyncClient, path: str) -> None:
-    """So the browser can send it again after signing in."""
-    response = await visitor.post(path, headers={"Accept": "text/html"})
-    assert response.status_code == 401
-    assert "Sign in again in another tab" in text_of(response)
-
-
-async def test_an_error_uses_the_labels_of_both_times(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    page = await save(
-        browser, "cat", starts_at="2031-01-01", starts_at_time="00:00", expires_at="2030-01-01", expires_at_time="00:00"
-    )
-    assert "The start must be before the end." in text_of(page)
-
-
 async def test_a_remembered_campaign_replaces_all_parameters(browser: httpx.AsyncClient) -> None:
     page = await shorten(browser, "https://example.com/", utm_source="ads", utm_term="shoes", fill="utm_source=news")
     assert "will lead to https://example.com/?utm_source=news Shorten" in text_of(page)
-
-
-async def test_a_partial_page_update_without_a_session_gets_a_401(visitor: httpx.AsyncClient) -> None:
-    response = await visitor.get("/ui", headers={"HX-Request": "true"})
-    assert response.status_code == 401
-    assert "signed out" in response.json()["detail"]
-
-
-async def test_a_sign_in_link_works_once(visitor: httpx.AsyncClient, sessions: Sessions) -> None:
-    link = f"/ui/sign-in/{await sessions.create_sign_in_link()}"
-    assert (await visitor.get(link)).headers["Location"] == "/ui"
-    assert (await visitor.get("/ui")).status_code == 200
-    assert (await visitor.get(link)).headers["Location"] == "/ui", "the same browser is signed in already"
-    visitor.cookies.clear()
-    response = await visitor.get(link)
-    assert response.status_code == 410
-    assert "was used before" in response.text
-
-
-@pytest.mark.parametrize(("wanted", "page"), [("/ui/live", "/ui/live"), ("//other.example/ui", "/ui")])
-async def test_a_sign_in_link_can_open_one_of_our_pages(
-    visitor: httpx.AsyncClient, sessions: Sessions, wanted: str, page: str
-) -> None:
-    response = await visitor.get(f"/ui/sign-in/{await sessions.create_sign_in_link()}", params={"next": wanted})
-    assert response.headers["Location"] == page
-
-
-async def test_previews_do_not_use_up_a_sign_in_link(visitor: httpx.AsyncClient, sessions: Sessions) -> None:
-    link = f"/ui/sign-in/{await sessions.create_sign_in_link()}"
-    assert (await visitor.get(link, headers={"Sec-Purpose": "prefetch;prerender"})).status_code == 503
-    assert (await visitor.head(link)).status_code == 503
-    assert "Automated browsers" in (await visitor.get(link, headers={"User-Agent": "Slackbot 1.0"})).text
-    assert (await visitor.get(link)).status_code == 303
-
-
-async def test_a_wrong_key_does_not_sign_in(visitor: httpx.AsyncClient) -> None:
-    response = await visitor.post("/ui/sign-in", data={"key": API_KEY + "x"})
-    assert "This is not the API key." in response.text
-    assert not visitor.cookies
-
-
-@pytest.mark.parametrize(
-    ("headers", "peer", "name", "secure"),
-    [
-        ({}, "203.0.113.7", "session-80", ""),
-        (
-            {"Host": "s.example:8080"},
-            "203.0.113.7",
-            "session-8080",
-            "",
-        ),
-        (
-            {"X-Forwarded-Proto": "https"},
-            "10.0.0.1",
-            "session-443",
-            "; Secure",
-        ),
-    ],
-)
-async def test_the_name_and_attributes_of_the_cookie_depend_on_port_and_scheme(
-    visitor: httpx.AsyncClient, headers: dict[str, str], peer: str, name: str, secure: str
-) -> None:
-    transport: Any = visitor._transport
-    transport.client = (peer, 50000)
-    host = headers.get("Host", "s.example")
-    response = await visitor.post("/ui/sign-in", data={"key": API_KEY}, headers={"Origin": f"http://{host}", **headers})
-    cookie = re.sub("=[^;]{43};", "=…;", response.headers["Set-Cookie"])
-    assert cookie == f"{name}=…; HttpOnly; Max-Age=2592000; Path=/ui; SameSite=lax{secure}"
-
-
-@pytest.mark.parametrize(
-    "headers",
-    [
-        {"Sec-Fetch-Site": "cross-site"},
-        {"Sec-Fetch-Site": "same-site"},
-        {"Sec-Fetch-Site": "none"},
-        {"Origin": "http://evil.example"},
-        {"Origin": "http://s.example:8080"},
-        {"Origin": "null"},
-        {"Origin": ""},
-    ],
-)
-async def test_requests_from_other_sites_change_nothing(browser: httpx.AsyncClient, headers: dict[str, str]) -> None:
-    response = await browser.post("/ui", data={"url": "https://example.com/"}, headers=headers)
-    assert response.status_code == 401
-    assert "You have no links yet" in (await browser.get("/ui")).text
-
-
-async def test_a_session_does_not_give_access_to_the_api(browser: httpx.AsyncClient) -> None:
-    assert (await browser.get("/api/v1/analytics")).status_code == 401
-
-
-async def test_signing_out_ends_the_session(browser: httpx.AsyncClient) -> None:
-    cookie = dict(browser.cookies)
-    assert (await browser.post("/ui/sign-out")).status_code == 303
-    browser.cookies.update(cookie)
-    assert (await browser.get("/ui")).status_code == 303
 
 
 async def test_a_new_link_is_shown_with_its_short_url(browser: httpx.AsyncClient, links: Links) -> None:
@@ -226,12 +55,6 @@ async def test_an_identical_link_is_reused_on_request(browser: httpx.AsyncClient
     first = await created_code(await shorten(browser, "https://example.com/"))
     assert await created_code(await shorten(browser, "https://example.com/", reuse="on")) == first
     assert await created_code(await shorten(browser, "https://example.com/")) != first
-
-
-async def found(browser: httpx.AsyncClient, **query: str) -> list[str]:
-    """Return the codes of the links in the list, in their order."""
-    page = (await browser.get("/ui", params=query)).text
-    return re.findall(r'href="/ui/links/(\w+)"', page)
 
 
 async def test_the_search_covers_code_target_title_and_tags(browser: httpx.AsyncClient) -> None:
@@ -350,25 +173,6 @@ async def test_a_search_for_a_host_name_offers_the_domain_filter(browser: httpx.
         assert re.findall(r'href="/ui\?domain=([^"]*)"', page.text) == domains, text
 
 
-async def test_the_sign_in_page_asks_for_a_password_only_if_somebody_has_one(
-    visitor: httpx.AsyncClient, people: People
-) -> None:
-    invitation = await people.invite(ADMIN, "ana@example.org")
-    assert 'name="password"' not in (await visitor.get("/ui/sign-in")).text
-    await people.accept(invitation, "correct horse")
-    assert 'name="password"' in (await visitor.get("/ui/sign-in")).text
-
-
-async def test_the_sign_in_page_appears_without_the_database(
-    visitor: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async def fail(*_: object) -> None:
-        raise StoreUnavailable("no answer")
-
-    monkeypatch.setattr(People, "has_passwords", fail)
-    assert 'name="password"' in (await visitor.get("/ui/sign-in")).text
-
-
 async def test_older_links_are_on_the_next_page(browser: httpx.AsyncClient, clock: Clock) -> None:
     for number in range(26):
         clock.advance(seconds=1)
@@ -380,27 +184,6 @@ async def test_older_links_are_on_the_next_page(browser: httpx.AsyncClient, cloc
     assert older is not None
     second = (await browser.get(older[1].replace("&amp;", "&"))).text
     assert re.findall(r'href="/ui/links/(\w+)"', second) == ["link0"]
-
-
-async def test_the_page_of_a_link_shows_its_clicks(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
-) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    await stats.record([access_event("cat", number, clock.at, visitor=str(number)) for number in range(3)])
-    page = await browser.get("/ui/links/cat")
-    assert figures(page)["Clicks by people"] == "3"
-    assert re.search(r'class="dot" d="M[\d.]+ 25h.001"', page.text), "the graph has the scale 0 to 4"
-    assert "Total clicks 3 " in text_of(await browser.get("/ui"))
-
-
-async def test_bots_are_counted_apart(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    agents = ("curl/8.0", None, "Googlebot/2.1")
-    await stats.record([access_event("cat", n, clock.at, user_agent=agent) for n, agent in enumerate(agents)])
-    for period in ("today", "week", "7d"):
-        shown = figures(await browser.get("/ui/links/cat", params={"period": period}))
-        assert (shown["Clicks by people"], shown["By bots, not included"]) == ("1", "2")
-    assert "Total clicks 1 " in text_of(await browser.get("/ui"))
 
 
 @pytest.mark.parametrize(
@@ -419,149 +202,6 @@ async def test_only_quotes_around_a_url_are_removed(
     link = await links.resolver.find("cat")
     assert link is not None
     assert link.target == target
-
-
-async def test_settings_can_be_changed(browser: httpx.AsyncClient, links: Links) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    browser.cookies.set("timezone", "Europe/Berlin")
-    response = await save(
-        browser,
-        "cat",
-        url="https://other.example/",
-        title="New",
-        expires_at="2030-06-01",
-        expires_at_time="12:00",
-        enabled="",
-    )
-    assert response.headers["Location"] == "/ui/links/cat?period=today&tab=settings&saved=1#saved"
-    link = await links.resolver.find("cat")
-    assert link is not None
-    assert (link.target, link.title, link.enabled) == ("https://other.example/", "New", False)
-    assert link.expires_at == datetime(2030, 6, 1, 10, 0, tzinfo=UTC)
-    assert (await settings_form(browser, "cat"))["expires_at_time"] == "12:00"
-
-
-async def test_dates_without_a_time_include_the_whole_day(browser: httpx.AsyncClient, links: Links) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    browser.cookies.set("timezone", "Europe/Berlin")
-    typed = {"starts_at": "2030-03-31", "starts_at_time": "", "expires_at": "2030-03-31", "expires_at_time": ""}
-    await save(browser, "cat", **typed)
-    link = await links.service.get(ADMIN, "cat")
-    assert link.starts_at == datetime(2030, 3, 30, 23, tzinfo=UTC)
-    assert link.expires_at == datetime(2030, 3, 31, 22, tzinfo=UTC)  # summer time begins on this day
-    assert (await settings_form(browser, "cat")).items() >= typed.items()
-
-
-@pytest.mark.parametrize(
-    ("typed", "end"),
-    [
-        ({"expires_at": "2030-06-05"}, datetime(2030, 6, 5, 12, tzinfo=UTC)),
-        ({"expires_at_time": "18:30"}, datetime(2030, 6, 1, 18, 30, tzinfo=UTC)),
-        ({"expires_at_time": ""}, datetime(2030, 6, 2, tzinfo=UTC)),
-        ({"expires_at": ""}, None),
-    ],
-)
-async def test_the_date_and_the_time_of_the_end_can_be_changed_separately(
-    browser: httpx.AsyncClient, links: Links, typed: dict[str, str], end: datetime | None
-) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    await save(browser, "cat", expires_at="2030-06-01", expires_at_time="12:00")
-    await save(browser, "cat", **typed)
-    assert (await links.service.get(ADMIN, "cat")).expires_at == end
-
-
-async def test_a_time_without_a_date_is_an_error(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    page = await save(browser, "cat", expires_at_time="12:00")
-    assert "The end needs a valid date." in text_of(page)
-    assert _Inputs(page.text).fields["expires_at_time"] == "12:00"
-
-
-async def test_all_options_of_a_link_can_be_changed(browser: httpx.AsyncClient, links: Links) -> None:
-    await shorten(browser, "https://example.com/", code="cat", tags="mail", note="For Ann")
-    browser.cookies.set("timezone", "Europe/Berlin")
-    changes = {
-        "tags": "Spring sale, mail,",
-        "note": "Two\r\nlines",
-        "starts_at": "2029-06-01T12:00",
-        "expired_url": "example.com/next",
-        "forward_query": "merge",
-        "forward_path": "on",
-    }
-    assert (await save(browser, "cat", **changes)).status_code == 303
-    link = await links.resolver.find("cat")
-    assert link is not None
-    assert (link.tags, link.note) == (("mail", "spring sale"), "Two\nlines")
-    assert link.starts_at == datetime(2029, 6, 1, 10, 0, tzinfo=UTC)
-    assert (link.expired_url, link.forward_query, link.forward_path) == ("https://example.com/next", "merge", True)
-    assert (await save(browser, "cat", tags="", note="", starts_at="", expired_url="")).status_code == 303
-    link = await links.resolver.find("cat")
-    assert link is not None
-    assert (link.tags, link.note, link.starts_at, link.expired_url, link.version) == ((), None, None, None, 3)
-
-
-@pytest.mark.parametrize(
-    ("field", "value", "message"),
-    [
-        ("url", "no address", "The URL must start with"),
-        ("tags", "x" * 65, "A tag must have 1 to 64 characters"),
-        ("note", "x" * 4097, "The note must have at most 4,096 characters"),
-        ("starts_at", "tomorrow", "The start needs a valid date."),
-        ("expires_at", "2001-01-01T00:00", "The end must be in the future."),
-        ("expired_url", "http://s.example/cat", "The URL leads to this URL shortener itself."),
-    ],
-)
-async def test_an_error_is_shown_at_its_field_and_all_input_is_kept(
-    browser: httpx.AsyncClient, field: str, value: str, message: str
-) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    typed = {"title": "New", "tags": "a, b", "note": "Some <b>\ntext", "forward_query": "never", field: value}
-    response = await save(browser, "cat", **typed)
-    (invalid,) = re.findall(r'<(?:input|textarea) id="(\w+)"[^>]* aria-invalid="true"', response.text)
-    assert invalid == field
-    after_field = response.text.partition(f'id="{field}"')[2].partition("</div>")[0]
-    assert message in after_field
-    assert _Inputs(response.text).fields.items() >= typed.items()
-
-
-async def test_saving_without_a_change_changes_nothing(browser: httpx.AsyncClient, links: Links) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    assert (await save(browser, "cat")).status_code == 303
-    link = await links.resolver.find("cat")
-    assert link is not None
-    assert link.version == 1
-
-
-async def test_saving_an_outdated_form_changes_only_the_edited_fields(browser: httpx.AsyncClient, links: Links) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    earlier = await settings_form(browser, "cat")
-    await save(
-        browser, "cat", url="https://other.example/", expires_at="2030-06-01", expires_at_time="12:00", enabled=""
-    )
-    browser.cookies.set("timezone", "America/New_York")
-    await browser.post("/ui/links/cat", data={**earlier, "title": "New"})
-    link = await links.resolver.find("cat")
-    assert link is not None
-    assert (link.target, link.title, link.enabled) == ("https://other.example/", "New", False)
-    assert link.expires_at == datetime(2030, 6, 1, 12, 0, tzinfo=UTC)
-
-
-async def test_the_title_of_an_expired_link_can_be_changed(browser: httpx.AsyncClient, clock: Clock) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    end = (clock.at + timedelta(minutes=1)).strftime("%Y-%m-%dT%H:%M")
-    assert (await save(browser, "cat", expires_at=end)).status_code == 303
-    clock.advance(days=1)
-    assert "expired" in (await browser.get("/ui")).text
-    assert (await save(browser, "cat", title="Old")).status_code == 303
-
-
-async def test_a_link_that_expires_in_the_year_9999_has_a_page(browser: httpx.AsyncClient, links: Links) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    end = Change(expires_at=datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC))
-    await links.service.update(ADMIN, "cat", end, own_hosts((), ()))
-    browser.cookies.set("timezone", "Asia/Tokyo")
-    for tab in ("clicks", "settings", "qr", "history"):
-        assert (await browser.get(f"/ui/links/cat?tab={tab}")).status_code == 200
 
 
 async def test_a_deleted_link_can_be_restored_from_the_list(browser: httpx.AsyncClient) -> None:
@@ -607,18 +247,6 @@ async def test_a_tag_with_a_japanese_comma_can_be_removed(browser: httpx.AsyncCl
     await links.service.update(ADMIN, "cat", Change(tags=("春、夏", "春")), own_hosts((), ()))
     await browser.post("/ui/change", data={"action": "remove_tag", "tag": "春、夏", "code": "cat"})
     assert (await found(browser, tag="春、夏"), await found(browser, tag="春")) == ([], ["cat"])
-
-
-async def test_the_page_of_a_link_leads_to_its_printable_qr_code(browser: httpx.AsyncClient) -> None:
-    for code in ("cat", "dog"):
-        await shorten(browser, "https://example.com/", code=code)
-    [url] = re.findall('href="([^"]+)">Print<', (await browser.get("/ui/links/cat?tab=qr")).text)
-    assert re.findall('class="unbroken">(.*?)<', (await browser.get(url)).text) == ["cat"]
-
-
-async def test_an_unknown_link_has_no_page(browser: httpx.AsyncClient) -> None:
-    assert (await browser.get("/ui/links/unknown")).status_code == 404
-    assert (await browser.post("/ui/links/unknown", data={"url": "https://example.com/"})).status_code == 404
 
 
 async def test_pages_work_while_the_counts_cannot_be_read(
@@ -668,145 +296,3 @@ async def test_short_urls_on_the_analytics_port_have_the_port_of_the_shortener()
     public_url = PublicUrl(TrustedProxies(()), "", (8080, 8081))
     scope = {"scheme": "http", "headers": [(b"host", b"localhost:8081")]}
     assert public_url.of(scope) == "http://localhost:8080"
-
-
-# ---- statistics on the page of a link
-
-
-def text_of(page: httpx.Response) -> str:
-    """The text that people see, without line breaks."""
-    return " ".join(html.unescape(re.sub(r"<[^>]*>", "", page.text)).split())
-
-
-def figures(page: httpx.Response) -> dict[str, str]:
-    """The numbers above the graph, by their names."""
-    found = re.findall(r"<dt>(.*?)</dt><dd>(.*?)</dd>", page.text)
-    return {name: re.sub(r"<[^>]*>", "", number) for name, number in found}
-
-
-async def follow(stats: SqliteAnalytics, clock: Clock, *addresses: str) -> None:
-    """Follow the link `cat` today, from these addresses."""
-    await stats.record([access_event("cat", n, clock.at, ip_address=address) for n, address in enumerate(addresses)])
-
-
-GERMAN, LOCAL = "84.200.1.0", "127.0.0.0"
-
-
-async def test_a_value_in_a_breakdown_links_to_the_graph_of_its_clicks(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
-) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    await follow(stats, clock, GERMAN, GERMAN, LOCAL)
-    page = await browser.get("/ui/links/cat?period=30d")
-    address = re.search(r'<a href="([^"]*country=DE[^"]*)"', page.text)
-    assert address is not None
-    filtered = await browser.get(page.url.join(address[1].replace("&amp;", "&")))
-    assert figures(filtered)["Clicks by people"] == "2"
-    assert "Oct 25, 2026 – Nov 23, 2026" in text_of(filtered)
-    assert 'href="/ui/links/cat?period=30d" aria-label="Remove the filter Germany"' in filtered.text
-
-
-@pytest.mark.parametrize(
-    "address",
-    [
-        "/ui/links/cat?period=7d&country=DE",
-        "/ui?tag=spring+sale&sort=clicks",
-        "/ui/tags/sale",
-        "/ui/health",
-        "/ui/tags/wait...",
-        "/ui/tags/spring%20sale?period=7d",
-        "/ui/tags/%E7%A6%8F%E8%A2%8B",
-        "/ui/tags/a%2Fb%3Fc%23d%25?period=7d",
-    ],
-)
-async def test_after_signing_in_the_requested_page_is_shown(visitor: httpx.AsyncClient, address: str) -> None:
-    form = await visitor.get((await visitor.get(address)).headers["Location"])
-    following = re.search(r'name="next" value="([^"]*)"', form.text)
-    assert following is not None
-    signed_in = await visitor.post("/ui/sign-in", data={"key": API_KEY, "next": html.unescape(following[1])})
-    assert signed_in.headers["Location"] == address
-    for foreign in (
-        "//evil.example/",
-        "https://evil.example/",
-        "/ui/links/\\evil",
-        "/other",
-        "/ui/links/a\nb",
-        "/ui/tags/../../cat",
-        "/ui/tags/%2e%2E/.%2e/cat",
-        "/ui/tags/..?a",
-    ):
-        answer = await visitor.post("/ui/sign-in", data={"key": API_KEY, "next": foreign})
-        assert answer.headers["Location"] == "/ui"
-
-
-async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    await stats.record([access_event("cat", n, clock.at - timedelta(days=n // 20)) for n in range(44)])
-    shown = figures(await browser.get("/ui/links/cat?period=today"))
-    assert (shown["Clicks by people"], shown["Previous period"]) == ("20 0 %", "20")
-    week = figures(await browser.get("/ui/links/cat?period=7d"))
-    assert (week["Clicks by people"], week["Previous period"]) == ("44", "0")
-
-
-async def test_clicks_that_came_later_in_the_period_before_are_not_compared(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
-) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    hours_ago = (1, 25, 26, 23, 22, 20, 7 * 24 + 1, 7 * 24 - 1)  # it is 10:00 on a Monday
-    await stats.record([access_event("cat", n, clock.at - timedelta(hours=back)) for n, back in enumerate(hours_ago)])
-    today = figures(await browser.get("/ui/links/cat?period=today"))
-    assert (today["Clicks by people"], today["Previous period"]) == ("1", "2")
-    week = figures(await browser.get("/ui/links/cat?period=week"))
-    assert (week["Clicks by people"], week["Previous period"]) == ("1", "1")
-
-
-async def test_any_dates_can_be_chosen(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    await stats.record([access_event("cat", n, clock.at - timedelta(days=n)) for n in range(10)])
-    page = await browser.get("/ui/links/cat?from=2026-11-15&to=2026-11-18")
-    assert figures(page)["Clicks by people"] == "4"
-    assert "Nov 15, 2026 – Nov 18, 2026" in text_of(page)
-    today = text_of(await browser.get("/ui/links/cat?from=2026-11-18&to=soon"))
-    assert "Nov 23, 2026 Clicks by people" in today and " – " not in today
-    assert (await browser.get("/ui/links/cat?from=2027-11-18&to=2027-11-19")).status_code == 422
-
-
-async def test_the_page_explains_the_count_on_request(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
-) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    await follow(stats, clock, GERMAN)
-    explanation = "All clicks that have reached the analytics service are counted."
-    page = (await browser.get("/ui/links/cat")).text
-    assert explanation not in page
-    assert "why=1" in page
-    assert explanation in (await browser.get("/ui/links/cat?why=1")).text
-
-
-async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    assert (await browser.get("/ui/links/cat?csv=country")).text.splitlines() == ["\ufeffcountry,clicks,name"]
-    await follow(stats, clock, GERMAN, LOCAL, GERMAN)
-    countries = await browser.get("/ui/links/cat?csv=country")
-    assert countries.headers["content-disposition"].endswith("''cat_country_2026-11-23_2026-11-23.csv")
-    assert countries.text.splitlines() == ["\ufeffcountry,clicks,name", "DE,2,Germany", "unknown,1,unknown"]
-    hours = (await browser.get("/ui/links/cat?period=today&csv=clicks")).text.splitlines()
-    assert (hours[0], hours[11]) == ("\ufeffhour,clicks,period_before", "2026-11-23 10:00,3,0")
-    assert (await browser.get("/ui/links/cat?csv=colour")).status_code == 404
-    assert (await browser.get("/ui/links/unknown?csv=clicks")).status_code == 404
-
-
-async def test_the_page_of_a_link_shows_its_qr_code(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    page = (await browser.get("/ui/links/cat?tab=qr")).text
-    (picture,) = re.findall(r'<img src="(/ui/qr/[^"]*)"', page)
-    assert read_svg((await browser.get(picture)).text).text == "http://s.example/cat?qr"
-    vector, pixels = [await browser.get(url) for url in re.findall(r'href="([^"]*)" download>', page)]
-    assert vector.headers["content-disposition"] == 'inline; filename="cat.svg"'
-    assert read_png(pixels.content).text == "http://s.example/cat?qr"
-    for path in ("/ui/qr/cat.gif", "/ui/qr/unknown1.svg"):
-        assert (await browser.get(path)).status_code == 404
-
-
-async def test_qr_codes_on_pages_require_a_session(visitor: httpx.AsyncClient) -> None:
-    assert (await visitor.get("/ui/qr/cat.svg")).status_code == 303

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import httpx
 from starlette.requests import Request
 
-from tests.web.test_dashboard import text_of
+from tests.web.pages import text_of
 from urlshortener.findings import Finding, error, note, ok
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.health import HealthPage

@@ -8,7 +8,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links, access_event
-from tests.web.test_dashboard import text_of
+from tests.web.pages import text_of
 from tests.web.test_links_api import created
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.links.bulk_change import BulkChange

@@ -12,7 +12,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Links
-from tests.web.test_dashboard import shorten, text_of
+from tests.web.pages import shorten, text_of
 from urlshortener.errors import StoreUnavailable, TooManyRequests
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService

@@ -7,7 +7,7 @@ import shlex
 import httpx
 
 from tests.web.conftest import API_KEY
-from tests.web.test_dashboard import text_of
+from tests.web.pages import text_of
 
 
 async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncClient) -> None:

@@ -12,7 +12,7 @@ from jinja2 import Environment, PackageLoader
 from starlette.requests import Request
 
 from tests.web.conftest import API_KEY, Clock, access_event
-from tests.web.test_dashboard import settings_form, shorten, text_of
+from tests.web.pages import settings_form, shorten, text_of
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.cli.checks import _dead_letters
 from urlshortener.findings import Finding

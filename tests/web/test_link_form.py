@@ -7,8 +7,8 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
+from tests.web.pages import found, save, settings_form, shorten, text_of
 from tests.web.test_clicks_pages import follow
-from tests.web.test_dashboard import found, save, settings_form, shorten, text_of
 from urlshortener.principal import ADMIN
 
 CAMPAIGN = "utm_source=poster&utm_campaign=a%20%26%20b&utm_term=%E9&utm_id=7"

@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links, access_event
-from tests.web.test_dashboard import created_code, found, shorten, text_of
+from tests.web.pages import created_code, found, shorten, text_of
 from tests.web.test_list_changes import change, hidden_fields
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive

@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.test_dashboard import found, shorten, text_of
+from tests.web.pages import found, shorten, text_of
 from tests.web.test_qr_codes import read_png
 from urlshortener.links import service
 

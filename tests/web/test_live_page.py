@@ -8,7 +8,7 @@ import pytest
 
 from tests.links.stores import migrated_database
 from tests.web.conftest import Clock, access_event
-from tests.web.test_dashboard import text_of
+from tests.web.pages import text_of
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.delayed_clicks import DelayedClicks
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics

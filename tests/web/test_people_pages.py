@@ -12,7 +12,7 @@ from sqlalchemy import update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from tests.web.conftest import Clock
-from tests.web.test_dashboard import found, shorten, text_of
+from tests.web.pages import found, shorten, text_of
 from tests.web.test_list_changes import change, hidden_fields
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People

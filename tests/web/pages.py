@@ -1,0 +1,72 @@
+"""Sends the forms of the dashboard and reads its pages, like a browser without JavaScript."""
+
+import html
+import re
+from html.parser import HTMLParser
+
+import httpx
+
+
+async def shorten(browser: httpx.AsyncClient, url: str, **fields: str) -> httpx.Response:
+    return await browser.post("/ui", data={"url": url, **fields})
+
+
+async def created_code(response: httpx.Response) -> str:
+    assert response.status_code == 303, response.text
+    return response.headers["Location"].removeprefix("/ui?created=")
+
+
+class SettingsFields(HTMLParser):
+    """The fields that a browser sends when the settings form of a link is submitted."""
+
+    def __init__(self, page: str) -> None:
+        super().__init__()
+        self.fields: dict[str, str] = {}
+        self._name = ""  # of the current select or textarea
+        self.feed(page.partition('action="/ui/links/')[2])
+
+    def handle_starttag(self, tag: str, attributes: list[tuple[str, str | None]]) -> None:
+        given = dict(attributes)
+        name = given.get("name") or ""
+        if tag in ("select", "textarea"):
+            self._name = name
+            self.fields[name] = ""
+        elif tag == "option" and "selected" in given:
+            self.fields[self._name] = given["value"] or ""
+        elif tag == "input" and name and (given.get("type") != "checkbox" or "checked" in given):
+            self.fields[name] = given.get("value") or ("on" if given.get("type") == "checkbox" else "")
+
+    def handle_data(self, data: str) -> None:
+        if self.lasttag == "textarea" and self._name:
+            self.fields[self._name] = data.removeprefix("\n")
+
+    def handle_endtag(self, tag: str) -> None:
+        if tag == "textarea":
+            self._name = ""
+
+
+async def settings_form(browser: httpx.AsyncClient, code: str, **query: str) -> dict[str, str]:
+    return SettingsFields((await browser.get(f"/ui/links/{code}", params={"tab": "settings", **query})).text).fields
+
+
+async def save(browser: httpx.AsyncClient, code: str, **changes: str) -> httpx.Response:
+    """Open the page of a link, change some fields, and save. An empty `enabled` clears the checkbox."""
+    fields = {**await settings_form(browser, code), **changes}
+    return await browser.post(f"/ui/links/{code}", data={k: v for k, v in fields.items() if k != "enabled" or v})
+
+
+async def found(browser: httpx.AsyncClient, **query: str) -> list[str]:
+    """Return the codes of the links in the list, in their order."""
+    page = (await browser.get("/ui", params=query)).text
+    return re.findall(r'href="/ui/links/(\w+)"', page)
+
+
+def text_of(page: httpx.Response) -> str:
+    """The text that people see, without line breaks."""
+    return " ".join(html.unescape(re.sub(r"<[^>]*>", "", page.text)).split())
+
+
+def figures(page: httpx.Response) -> dict[str, str]:
+    """The numbers above the graph, by their names."""
+    found = re.findall(r"<dt>(.*?)</dt><dd>(.*?)</dd>", page.text)
+    return {name: re.sub(r"<[^>]*>", "", number) for name, number in found}

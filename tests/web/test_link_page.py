@@ -1,0 +1,134 @@
+"""The clicks and the QR code on the page of a link."""
+
+import re
+from datetime import timedelta
+
+import httpx
+
+from tests.web.conftest import Clock, access_event
+from tests.web.pages import figures, shorten, text_of
+from tests.web.test_qr_codes import read_png, read_svg
+from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+
+GERMAN, LOCAL = "84.200.1.0", "127.0.0.0"
+
+
+async def follow(stats: SqliteAnalytics, clock: Clock, *addresses: str) -> None:
+    """Follow the link `cat` today, from these addresses."""
+    await stats.record([access_event("cat", n, clock.at, ip_address=address) for n, address in enumerate(addresses)])
+
+
+async def test_the_page_of_a_link_shows_its_clicks(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await stats.record([access_event("cat", number, clock.at, visitor=str(number)) for number in range(3)])
+    page = await browser.get("/ui/links/cat")
+    assert figures(page)["Clicks by people"] == "3"
+    assert re.search(r'class="dot" d="M[\d.]+ 25h.001"', page.text), "the graph has the scale 0 to 4"
+    assert "Total clicks 3 " in text_of(await browser.get("/ui"))
+
+
+async def test_bots_are_counted_apart(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    agents = ("curl/8.0", None, "Googlebot/2.1")
+    await stats.record([access_event("cat", n, clock.at, user_agent=agent) for n, agent in enumerate(agents)])
+    for period in ("today", "week", "7d"):
+        shown = figures(await browser.get("/ui/links/cat", params={"period": period}))
+        assert (shown["Clicks by people"], shown["By bots, not included"]) == ("1", "2")
+    assert "Total clicks 1 " in text_of(await browser.get("/ui"))
+
+
+async def test_the_page_of_a_link_leads_to_its_printable_qr_code(browser: httpx.AsyncClient) -> None:
+    for code in ("cat", "dog"):
+        await shorten(browser, "https://example.com/", code=code)
+    [url] = re.findall('href="([^"]+)">Print<', (await browser.get("/ui/links/cat?tab=qr")).text)
+    assert re.findall('class="unbroken">(.*?)<', (await browser.get(url)).text) == ["cat"]
+
+
+async def test_an_unknown_link_has_no_page(browser: httpx.AsyncClient) -> None:
+    assert (await browser.get("/ui/links/unknown")).status_code == 404
+    assert (await browser.post("/ui/links/unknown", data={"url": "https://example.com/"})).status_code == 404
+
+
+async def test_a_value_in_a_breakdown_links_to_the_graph_of_its_clicks(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await follow(stats, clock, GERMAN, GERMAN, LOCAL)
+    page = await browser.get("/ui/links/cat?period=30d")
+    address = re.search(r'<a href="([^"]*country=DE[^"]*)"', page.text)
+    assert address is not None
+    filtered = await browser.get(page.url.join(address[1].replace("&amp;", "&")))
+    assert figures(filtered)["Clicks by people"] == "2"
+    assert "Oct 25, 2026 – Nov 23, 2026" in text_of(filtered)
+    assert 'href="/ui/links/cat?period=30d" aria-label="Remove the filter Germany"' in filtered.text
+
+
+async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await stats.record([access_event("cat", n, clock.at - timedelta(days=n // 20)) for n in range(44)])
+    shown = figures(await browser.get("/ui/links/cat?period=today"))
+    assert (shown["Clicks by people"], shown["Previous period"]) == ("20 0 %", "20")
+    week = figures(await browser.get("/ui/links/cat?period=7d"))
+    assert (week["Clicks by people"], week["Previous period"]) == ("44", "0")
+
+
+async def test_clicks_that_came_later_in_the_period_before_are_not_compared(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    hours_ago = (1, 25, 26, 23, 22, 20, 7 * 24 + 1, 7 * 24 - 1)  # it is 10:00 on a Monday
+    await stats.record([access_event("cat", n, clock.at - timedelta(hours=back)) for n, back in enumerate(hours_ago)])
+    today = figures(await browser.get("/ui/links/cat?period=today"))
+    assert (today["Clicks by people"], today["Previous period"]) == ("1", "2")
+    week = figures(await browser.get("/ui/links/cat?period=week"))
+    assert (week["Clicks by people"], week["Previous period"]) == ("1", "1")
+
+
+async def test_any_dates_can_be_chosen(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await stats.record([access_event("cat", n, clock.at - timedelta(days=n)) for n in range(10)])
+    page = await browser.get("/ui/links/cat?from=2026-11-15&to=2026-11-18")
+    assert figures(page)["Clicks by people"] == "4"
+    assert "Nov 15, 2026 – Nov 18, 2026" in text_of(page)
+    today = text_of(await browser.get("/ui/links/cat?from=2026-11-18&to=soon"))
+    assert "Nov 23, 2026 Clicks by people" in today and " – " not in today
+    assert (await browser.get("/ui/links/cat?from=2027-11-18&to=2027-11-19")).status_code == 422
+
+
+async def test_the_page_explains_the_count_on_request(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await follow(stats, clock, GERMAN)
+    explanation = "All clicks that have reached the analytics service are counted."
+    page = (await browser.get("/ui/links/cat")).text
+    assert explanation not in page
+    assert "why=1" in page
+    assert explanation in (await browser.get("/ui/links/cat?why=1")).text
+
+
+async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    assert (await browser.get("/ui/links/cat?csv=country")).text.splitlines() == ["\ufeffcountry,clicks,name"]
+    await follow(stats, clock, GERMAN, LOCAL, GERMAN)
+    countries = await browser.get("/ui/links/cat?csv=country")
+    assert countries.headers["content-disposition"].endswith("''cat_country_2026-11-23_2026-11-23.csv")
+    assert countries.text.splitlines() == ["\ufeffcountry,clicks,name", "DE,2,Germany", "unknown,1,unknown"]
+    hours = (await browser.get("/ui/links/cat?period=today&csv=clicks")).text.splitlines()
+    assert (hours[0], hours[11]) == ("\ufeffhour,clicks,period_before", "2026-11-23 10:00,3,0")
+    assert (await browser.get("/ui/links/cat?csv=colour")).status_code == 404
+    assert (await browser.get("/ui/links/unknown?csv=clicks")).status_code == 404
+
+
+async def test_the_page_of_a_link_shows_its_qr_code(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    page = (await browser.get("/ui/links/cat?tab=qr")).text
+    (picture,) = re.findall(r'<img src="(/ui/qr/[^"]*)"', page)
+    assert read_svg((await browser.get(picture)).text).text == "http://s.example/cat?qr"
+    vector, pixels = [await browser.get(url) for url in re.findall(r'href="([^"]*)" download>', page)]
+    assert vector.headers["content-disposition"] == 'inline; filename="cat.svg"'
+    assert read_png(pixels.content).text == "http://s.example/cat?qr"
+    for path in ("/ui/qr/cat.gif", "/ui/qr/unknown1.svg"):
+        assert (await browser.get(path)).status_code == 404
