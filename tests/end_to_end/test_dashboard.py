@@ -278,7 +278,7 @@ def test_the_result_of_saving_is_visible_without_scrolling(chromium: Browser, sy
         expect(page.get_by_text("The URL must start with")).to_be_in_viewport()
         expect(page.get_by_label("Leads to")).to_be_focused()
         page.get_by_label("Leads to").fill("example.com/other")
-        page.get_by_role("button", name="Save").click()
+        page.keyboard.press("Enter")
         expect(page.get_by_text("Saved.")).to_be_in_viewport()
         expect(page.get_by_label("Leads to")).to_have_value("https://example.com/other")
 

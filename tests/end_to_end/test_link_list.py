@@ -536,3 +536,12 @@ def test_undo_enables_only_the_links_that_were_just_disabled(
         expect(page.get_by_text("Enabled 1 link.")).to_be_visible()
         expect(page.get_by_role("listitem").filter(has_text=stopped)).to_contain_text("disabled")
         expect(page.get_by_role("listitem").filter(has_text=working)).not_to_contain_text("disabled")
+
+
+def test_arrow_keys_move_through_the_list(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 3)
+        page.get_by_label("Search").focus()
+        for key in ("ArrowDown", "ArrowDown", "ArrowDown", "ArrowUp"):
+            page.keyboard.press(key)
+        expect(rows.nth(1).get_by_role("link").first).to_be_focused()

@@ -69,13 +69,15 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", url="https://evil.example/")
     await save(browser, "cat", title="Cat")
-    url = follow(await browser.get("/ui/activity?name=admin"), "Restore the old target…")
+    url = follow(await browser.get("/ui/activity?name=admin"), "Restore https://example.com/")
     form = await settings_form(browser, "cat", **httpx.URL(url).params)
     assert (await links.service.get(ADMIN, "cat")).target == "https://evil.example/"
     for version in ("0", "3", "99", "x"):
         assert (await settings_form(browser, "cat", restore=version))["url"] == "https://evil.example/"
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
+    repaired = text_of(await browser.get("/ui/activity?name=admin"))
+    assert "Now leads to https://example.com/" in repaired and "Restore https://example.com/" not in repaired
 
 
 async def test_editors_can_restore_earlier_targets(browser: httpx.AsyncClient, people: People) -> None:

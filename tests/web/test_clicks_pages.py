@@ -325,7 +325,7 @@ async def test_a_period_includes_the_clicks_that_are_too_old_for_the_graph(
 
 
 async def download_by_link(browser: httpx.AsyncClient, path: str) -> list[dict[str, str]]:
-    table = await browser.get(follow(await browser.get(path), "clicks by link and day[^<]*"))
+    table = await browser.get(follow(await browser.get(path), "Clicks by link and day[^<]*"))
     return list(csv.DictReader(io.StringIO(table.content.decode("utf-8-sig"))))
 
 

@@ -162,3 +162,9 @@ async def test_a_link_that_expires_in_the_year_9999_has_a_page(browser: httpx.As
     browser.cookies.set("timezone", "Asia/Tokyo")
     for tab in ("clicks", "settings", "qr", "history"):
         assert (await browser.get(f"/ui/links/cat?tab={tab}")).status_code == 200
+
+
+async def test_line_breaks_in_a_pasted_target_are_removed(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", url="example.com/long\r\n/page")
+    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/long/page"

@@ -60,7 +60,8 @@ async def check_backup(settings: Settings) -> list[Finding]:
     subject, time = Message("backup"), await asyncio.to_thread(last_backup, settings)
     advice = Message(
         "Make a backup every day, and copy it to another machine. For systemd and Docker, see docs/backups.md. "
-        "With cron, run `crontab -e` as the user that runs the service, and add this line: `%(line)s`",
+        "With cron, run `crontab -e` as the user that runs the service, and add this line. "
+        "Without its first five fields, it is the command for a backup right now: `%(line)s`",
         line=_crontab_line(settings),
     )
     if time is None:

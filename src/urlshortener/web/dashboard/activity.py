@@ -44,6 +44,8 @@ class ActivityPage:
         else:
             name = typed
         entries = found[:_CHANGES_ON_A_PAGE]
+        changed = LinkFilter(codes=tuple(entry.code for entry in entries))
+        links = (await self._links.list(principal, _CHANGES_ON_A_PAGE, selection=changed)).links
         return await render(
             "activity.html",
             name=name,
@@ -51,6 +53,7 @@ class ActivityPage:
             keys=[key for key in await self._keys.list(principal) if key.principal_name == name],
             created=created,
             entries=entries,
+            targets={link.code: link.target for link in links},
             is_first_page=before is None,
             next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,
             describe=describe,

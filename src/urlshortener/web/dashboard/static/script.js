@@ -481,6 +481,13 @@ document.addEventListener("input", (event) => {
   if (form?.querySelector("[data-target]")) showTarget(form);
 });
 
+// The field for the target wraps a long URL, but Enter saves it as in the other fields.
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "Enter" || event.isComposing || !event.target.matches("textarea#url")) return;
+  event.preventDefault();
+  event.target.form.requestSubmit();
+});
+
 // Offer to keep the UTM parameters of a link while its new target has none.
 function offerParameters() {
   const offer = document.getElementById("keep-parameters");
@@ -580,9 +587,12 @@ document.addEventListener("keydown", (event) => {
     const isShortcut = event.target.matches(".shorten #url:placeholder-shown") && "/?".includes(event.key);
     if (!isShortcut && event.key !== "ArrowDown") return;
   }
+  const isInRow = event.target.matches("#links .name > a");
   const actions = {
     "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1), Enter: openLink,
-    ArrowDown: () => event.target.id === "search" && !unappliedFilters.size && goToLink(1), // not into an outdated list
+    // From the search field, do not move into an outdated list.
+    ArrowDown: () => (event.target.id === "search" ? !unappliedFilters.size : isInRow) && goToLink(1),
+    ArrowUp: () => isInRow && goToLink(-1),
   };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
   if (!isDone) return;
