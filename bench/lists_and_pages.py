@@ -90,7 +90,7 @@ _ORDERS_AND_TOTALS = {
     "total of a search that matches 1 link in 16": "q=page/a&total=true",
 }
 _SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
-    "two common letters that no link has both": "/ui?q=u+i",
+    "two common letters that never occur together": "/ui?q=u+i",
     "a tag of 1 link in 4, all without clicks, most clicks": "/ui?tag=unused&sort=clicks",
 }
 _SEARCHES = 400

@@ -66,6 +66,7 @@ def test_the_tabs_of_a_link_keep_the_period_and_ask_about_unsaved_settings(chrom
         expect(page.get_by_role("heading", level=1)).to_have_text("Not saved yet")
         tabs.get_by_text("Clicks").click()
         expect(page.get_by_role("link", name="7 days")).to_have_attribute("aria-current", "true")
+        expect(tabs.get_by_text("Clicks")).to_be_focused()
 
 
 def test_utm_parameters_can_be_kept_when_the_target_is_replaced(chromium: Browser, system: System) -> None:

@@ -478,6 +478,10 @@ def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, 
         restore.click()
         page.get_by_text("This is an earlier target").get_by_role("button").click()
         expect(page.get_by_text("Target: https://old.example/")).to_be_visible()
+        field.fill("https://typo.example/")
+        page.once("dialog", lambda question: question.accept())
+        restore.click()
+        expect(field).to_have_value(TARGET)
 
 
 def test_phones_show_less_common_periods_on_request(chromium: Browser, system: System) -> None:

@@ -173,8 +173,8 @@ async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
             with_index = await find(database.search.look_up_texts([[title]], SearchScope()))
             assert title in with_index
             assert await find(database.search.contains(title)) == with_index, title
-        await store.add_many([draft("Qz", "https://example.com/#vw", title="新Q4版 J'y🐈")])
-        for text in (*titles, "Qz 新Q4版 J'y🐈 [] https://example.com/#vw"):
+        await store.add_many([draft("Qz", "https://example.com/#vw", title="新Q4版 J'y🐈 ᲐᲑ")])
+        for text in (*titles, "Qz 新Q4版 J'y🐈 აბ [] https://example.com/#vw"):
             for short in {text[start : start + length] for start in range(len(text)) for length in (1, 2)}:
                 with_index = await find(database.search.look_up_texts([[short]], SearchScope()))
                 # SQLite also finds the spaces at the end of the indexed text.

@@ -61,7 +61,7 @@ async def check_backup(settings: Settings) -> list[Finding]:
     advice = Message(
         "Make a backup every day, and copy it to another machine. For systemd and Docker, see docs/backups.md. "
         "With cron, run `crontab -e` as the user that runs the service, and add this line. "
-        "Without its first five fields, it is the command for a backup right now: `%(line)s`",
+        "For a backup now, run it without the five time fields: `%(line)s`",
         line=_crontab_line(settings),
     )
     if time is None:

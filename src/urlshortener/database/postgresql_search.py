@@ -4,9 +4,9 @@ The search index (migration 0028) has these keys for each link: the trigrams of 
 periods in which it was created. A period of level n lasts 16**n seconds, so a few periods cover any range of time. The
 index cannot return links in an order, but it can return only the matches in these periods.
 
-A text of one or two characters is looked up as the ending of a trigram. Most trigrams consist of 50 usual characters,
-so all those with this ending can be listed. The index has additional keys for the endings of all other trigrams, and
-for the first two characters of the searched text.
+A text of one or two characters is looked up as the ending of a trigram. Most trigrams consist of 50 usual characters
+(ASCII letters, digits, the space and common punctuation), so all those with this ending can be listed. The index has
+additional keys for the endings of all other trigrams, and for the first two characters of the searched text.
 """
 
 import math

@@ -46,8 +46,7 @@ class SqliteSearch:
         lookups = [select(_TEXTS.c.rowid).where(_TEXTS.c.links_search.match(query))] if query else []
         if not short:
             return _is_among(lookups[0], scope)
-        # The index has folded letters, except those that the Unicode tables of SQLite lack.
-        lookups += map(_with_prefix, {*short, *("".join(map(_fold, text)) for text in short)})
+        lookups += [_with_prefix(form) for text in short for form in _indexed_forms(text)]
         matches = select(union_all(*lookups).subquery()).distinct()
         if scope.allows_gaps:  # sorting would read all matches
             return _ROW.in_(matches.limit(scope.newest))
@@ -55,6 +54,12 @@ class SqliteSearch:
 
     def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool]:
         return _is_among(select(_TAGS.c.link).where(_TAGS.c.tag == tag), scope)
+
+
+def _indexed_forms(text: str) -> set[str]:
+    """The index has folded letters, except those that are newer than SQLite's tables, such as Georgian capitals."""
+    folded = _fold_all(text)
+    return {folded} if text.isascii() else {form for form in (folded, text, text.upper()) if _fold_all(form) == folded}
 
 
 def _with_prefix(prefix: str) -> Select[tuple[int]]:
@@ -71,6 +76,10 @@ def _in_any_case(character: str) -> str:
     forms = {character, folded, folded.upper(), folded.title(), *_SECOND_FORMS}
     same = sorted(form for form in forms if len(form) == 1 and _fold(form) == folded)
     return f"[{''.join(same)}]" if len(same) > 1 or character in "*?[" else character
+
+
+def _fold_all(text: str) -> str:
+    return "".join(map(_fold, text))
 
 
 def _fold(character: str) -> str:

@@ -77,11 +77,12 @@ class FilterSample:
         matching = matching_rest = [link for link in sampled if link.matches_rest]
         for term in spellings:
             matching = _with_term(matching, term, spellings[term])
-        for of_word in conditions.short_words.values():
-            matching = _with_term(matching, "text", of_word)
+        for word_spellings in conditions.short_words.values():
+            matching = _with_term(matching, "text", word_spellings)
         for word, share in _short_word_shares(conditions, sampled).items():
             if share < min(term_shares.values()):
-                conditions, term_shares["text"] = replace(conditions, short_word=word), share
+                conditions = replace(conditions, short_word=word)
+                term_shares["text"] = share
         until, matches = conditions.until, set(matching)
         listed = (link for link in matching_rest if until is None or link.created_at < until)
         return cls(

@@ -83,7 +83,7 @@ class FilterConditions:
         return {word: [(text,) for text in _spellings_of(word)] for word in words}
 
     def can_look_up(self, terms: Collection[Term]) -> bool:
-        """Whether these terms contain anything to look up. A text of short words does not, unless one was chosen."""
+        """Whether these terms contain anything to look up. Short words count only if `short_word` is set."""
         return all(self._alternatives(terms))
 
     @property

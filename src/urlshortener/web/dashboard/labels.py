@@ -2,7 +2,7 @@
 
 import re
 import unicodedata
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from urllib.parse import unquote
 
 from urlshortener.analytics.locations import UNKNOWN
@@ -57,19 +57,19 @@ def readable_url(url: str) -> str:
     return _ENCODED_CHARACTER.sub(_decode_character, url)
 
 
-def short_target(url: str, shown_tags: Collection[str]) -> list[str]:
-    """Return the parts of a target for a list. If its query has only UTM parameters, their values are separate parts.
+def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[str]]:
+    """Shorten a target for a list. If its query has only UTM parameters, remove it and return their values too.
 
     Values that are already shown as a tag or in the path are left out, except the source: phones hide the tags.
     """
     url = _USUAL_PREFIX.sub("", url)
     address, _, query = url.partition("?")
     if not _CAMPAIGN_QUERY.fullmatch(query):
-        return [readable_url(url)]
+        return readable_url(url), []
     parameters = (part.partition("=") for part in query.replace("%20", " ").split("&"))
     shown = {*shown_tags, *address.split("/")}
     values = [value for name, _, value in parameters if name == "utm_source" or value not in shown]
-    return [readable_url(part) for part in (address, *values)]
+    return readable_url(address), list(map(readable_url, values))
 
 
 def _decode_character(match: re.Match[str]) -> str:

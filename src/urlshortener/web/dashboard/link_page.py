@@ -31,9 +31,7 @@ from urlshortener.web.dashboard.link_form import (
     settings_form,
 )
 from urlshortener.web.dashboard.list_view import ListView
-from urlshortener.web.dashboard.qr_codes import (
-    read_style,
-)
+from urlshortener.web.dashboard.qr_codes import read_style
 from urlshortener.web.dashboard.render import (
     is_partial,
     link_url,

@@ -40,7 +40,7 @@ from urlshortener.web.dashboard.imports import ImportPages
 from urlshortener.web.dashboard.keys import KeyPages
 from urlshortener.web.dashboard.language import language_route, translated
 from urlshortener.web.dashboard.link_page import LinkPages
-from urlshortener.web.dashboard.links import ListPages
+from urlshortener.web.dashboard.list_page import ListPages
 from urlshortener.web.dashboard.live_page import LivePage
 from urlshortener.web.dashboard.people import PeoplePages
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth

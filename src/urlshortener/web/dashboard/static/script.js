@@ -205,7 +205,7 @@ const textOf = (field) => (field.type === "checkbox" && !field.checked ? "" : fi
 const isSuggested = (field) => "suggested" in field.dataset && field.value === field.defaultValue;
 
 function editedFields(form) {
-  const fields = [...document.querySelectorAll(`${form} [name]:not(button, [type=hidden])`)];
+  const fields = [...document.querySelectorAll(`${form} [name]:not(button, [type=hidden], #keep-parameters *)`)];
   return fields.filter((field) => !isSuggested(field) && textOf(field) !== (savedField(field)?.value ?? ""));
 }
 
@@ -241,7 +241,7 @@ let keptFields = [];
 let fieldInUse; // the kept field that has the focus
 let keptComplaint = "";
 
-const pageOf = (url) => `${new URL(url).pathname} ${new URL(url).searchParams.get("tab")}`;
+const pageOf = (url) => [url.pathname, url.searchParams.get("tab"), url.searchParams.get("restore")].join();
 const replacesFields = (request) => request.boosted || isSearch(request);
 
 document.addEventListener("htmx:beforeRequest", ({ detail }) => {
@@ -258,7 +258,7 @@ document.addEventListener("input", ({ target }) => {
 document.addEventListener("htmx:beforeSwap", (event) => {
   const { boosted, requestConfig, shouldSwap, xhr } = event.detail;
   if (!shouldSwap || !replacesFields(event.detail)) return;
-  const isSamePage = pageOf(xhr.responseURL) === pageOf(location);
+  const isSamePage = pageOf(new URL(xhr.responseURL)) === pageOf(new URL(location));
   const isGet = requestConfig.verb === "get";
   if (!boosted) keptFields = [...changedSinceRequest].filter((field) => event.target.contains(field));
   else if (requestConfig.elt.matches(KEPT_FORM)) keptFields = [...changedSinceRequest];
