@@ -281,6 +281,7 @@ def test_the_result_of_saving_is_visible_without_scrolling(chromium: Browser, sy
         page.keyboard.press("Enter")
         expect(page.get_by_text("Saved.")).to_be_in_viewport()
         expect(page.get_by_label("Leads to")).to_have_value("https://example.com/other")
+        expect(page.get_by_label("Leads to")).to_be_in_viewport(ratio=1)
 
 
 def test_everything_works_without_javascript(chromium: Browser, system: System) -> None:

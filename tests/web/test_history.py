@@ -149,3 +149,12 @@ async def test_the_page_shows_ten_changes_at_a_time(browser: httpx.AsyncClient, 
     assert re.findall(r"to “(\d+)”", latest.text) == [str(number) for number in range(11, 1, -1)]
     assert re.findall(r"to “(\d+)”", earlier.text) == ["1", "0"]
     assert "Earlier changes" not in earlier.text
+
+
+@pytest.mark.parametrize("path", ["/ui/links/cat?tab=history", "/ui/activity?name=admin"])
+async def test_html_in_a_change_is_escaped(browser: httpx.AsyncClient, links: Links, path: str) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat"), HOSTS)
+    await links.service.update(ADMIN, "cat", Change(note="<u> http://a/<u>"), HOSTS)
+    page = await browser.get(path)
+    assert "<u>" not in page.text
+    assert "<u> http://a/<u>" in text_of(page)

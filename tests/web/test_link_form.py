@@ -15,7 +15,7 @@ CAMPAIGN = "utm_source=poster&utm_campaign=a%20%26%20b&utm_term=%E9&utm_id=7"
 
 
 async def offers_parameters(browser: httpx.AsyncClient) -> bool:
-    return "Add them to the new target" in (await browser.get("/ui/links/cat?tab=settings")).text
+    return "Add the UTM parameters of the old target" in (await browser.get("/ui/links/cat?tab=settings")).text
 
 
 async def replace_target(browser: httpx.AsyncClient) -> None:

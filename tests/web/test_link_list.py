@@ -314,9 +314,9 @@ async def test_the_list_says_if_only_bots_have_followed_a_link(
 @pytest.mark.parametrize(
     ("query", "shown"),
     [
-        ("?utm_source=poster&utm_campaign=spring%20sale", " · poster · spring sale"),
+        ("?utm_source=poster&utm_campaign=spring%20sale", " poster, spring sale"),
         ("?id=7&utm_source=poster", "?id=7&utm_source=poster"),
-        ("?utm_source=%E2%80%AEa", " · %E2%80%AEa"),  # this character would reverse the text
+        ("?utm_source=%E2%80%AEa", " %E2%80%AEa"),  # this character would reverse the text
     ],
 )
 async def test_the_list_shows_a_campaign_without_the_names_of_its_parameters(
@@ -358,7 +358,7 @@ async def test_the_list_shortens_targets(browser: httpx.AsyncClient) -> None:
 async def test_saving_a_link_shows_its_state(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     page = text_of(await browser.post("/ui/links/cat", data={"shown_enabled": "on"}, follow_redirects=True))
-    assert "Saved. disabled Target: https://example.com/" in page
+    assert "Saved. disabled" in page
 
 
 async def test_the_list_repeats_no_campaign_value_except_the_source(browser: httpx.AsyncClient) -> None:

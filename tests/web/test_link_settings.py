@@ -33,7 +33,7 @@ async def test_settings_can_be_changed(browser: httpx.AsyncClient, links: Links)
         expires_at_time="12:00",
         enabled="",
     )
-    assert response.headers["Location"] == "/ui/links/cat?period=today&tab=settings&saved=1#saved"
+    assert response.headers["Location"] == "/ui/links/cat?period=today&tab=settings&saved=1"
     link = await links.resolver.find("cat")
     assert link is not None
     assert (link.target, link.title, link.enabled) == ("https://other.example/", "New", False)

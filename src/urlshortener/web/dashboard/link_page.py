@@ -117,7 +117,7 @@ class LinkPages:
             raise
         except InvalidRequest as error:
             return await self._show_settings(request, principal, link, form, error)
-        return redirect(f"{_tab_url(view, 'settings')}&saved=1#saved")
+        return redirect(f"{_tab_url(view, 'settings')}&saved=1")
 
     async def show_qr_code(self, request: Request, principal: Principal) -> Response:
         """Send the QR code of a link as an SVG or PNG file."""

@@ -34,6 +34,7 @@ from urlshortener.web.dashboard.labels import (
     country_flag,
     readable_url,
     short_target,
+    split_at_urls,
     value_name,
 )
 from urlshortener.web.dashboard.utm_parameters import parameters_of
@@ -221,6 +222,7 @@ _TEMPLATES.globals |= {
     "readable_url": readable_url,
     "parameters_of": parameters_of,
     "short_target": short_target,
+    "split_at_urls": split_at_urls,
     "is_loopback": is_loopback,
     "max_group_links": MAX_LINKS,
     "max_ranked_links": MAX_RANKED_LINKS,

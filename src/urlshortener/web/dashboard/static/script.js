@@ -205,7 +205,7 @@ const textOf = (field) => (field.type === "checkbox" && !field.checked ? "" : fi
 const isSuggested = (field) => "suggested" in field.dataset && field.value === field.defaultValue;
 
 function editedFields(form) {
-  const fields = [...document.querySelectorAll(`${form} [name]:not(button, [type=hidden], #keep-parameters *)`)];
+  const fields = [...document.querySelectorAll(`${form} [name]:not(button, [type=hidden], [hidden] *)`)];
   return fields.filter((field) => !isSuggested(field) && textOf(field) !== (savedField(field)?.value ?? ""));
 }
 
