@@ -57,7 +57,7 @@ class SqliteSearch:
 
 
 def _indexed_forms(text: str) -> set[str]:
-    """The index has folded letters, except those that are newer than SQLite's tables, such as Georgian capitals."""
+    """Return how a text may be spelled in the index. SQLite does not fold newer letters, such as Georgian capitals."""
     folded = _fold_all(text)
     return {folded} if text.isascii() else {form for form in (folded, text, text.upper()) if _fold_all(form) == folded}
 
