@@ -112,7 +112,7 @@ def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:
 def read_changes(form: Mapping[str, str]) -> Change:
     """Return what was changed in the form for a link. Raises InvalidRequest."""
     readers: dict[str, Callable[[str], Any]] = {
-        "url": lambda text: with_scheme(re.sub("[\r\n]", "", text)),  # as a browser does in a field with one line
+        "url": lambda text: with_scheme(re.sub("[\r\n]", "", text)),  # a textarea keeps pasted line breaks
         "title": str,
         "tags": split_tags,
         "note": lambda text: text.replace("\r\n", "\n"),

@@ -49,7 +49,7 @@ from urlshortener.web.dashboard.utm_parameters import (
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
 
-_MAX_CHANGES = 100  # the history shows some at a time, and the graph marks target changes
+_MAX_CHANGES = 100  # for the history, and for the target changes that the graph marks
 _TABS = {
     "clicks": Message("Clicks"),
     "settings": Message("Settings"),
@@ -145,12 +145,12 @@ class LinkPages:
     async def _with_restored_parameters(self, principal: Principal, link: Link, change: Change) -> Change:
         history = await self._links.history(principal, link.code, _MAX_CHANGES)
         target = change.target if isinstance(change.target, str) else link.target
-        removed = utm_parts(link.target) or removed_parameters(history.changes, self._now())
-        if not removed and not parameters_of(target):
+        parts = utm_parts(link.target) or removed_parameters(history.changes, self._now())
+        if not parts and not parameters_of(target):
             raise InvalidRequest(
                 Message("Nothing was saved, because this page was out of date. The history shows the earlier targets.")
             )
-        return replace(change, target=restore_parameters(target, removed))
+        return replace(change, target=restore_parameters(target, parts))
 
     async def _show_clicks(self, request: Request, principal: Principal, link: Link) -> Response:
         zone, view = reader_zone(request), self._view(request, link)
