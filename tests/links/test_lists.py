@@ -3,6 +3,7 @@
 import random
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -15,9 +16,10 @@ from tests.links.stores import NOW, draft, later, migrated_database, opened
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.database import sqlite_search
+from urlshortener.database.base import Rows, fetch_all
 from urlshortener.database.schema import links
 from urlshortener.database.search import SearchScope
-from urlshortener.links import sql_lists
+from urlshortener.links import filter_sample, sql_lists
 from urlshortener.links.filter_sample import FilterSample
 from urlshortener.links.link import Change, Link
 from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LAST_CLICK, SORTS, LinkFilter
@@ -153,6 +155,28 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
             assert await catalogue.store.count(selection, 4) == min(4, len(expected)), selection
 
 
+@pytest.mark.parametrize("max_trigrams", [2, 100], ids=["too many trigrams for some words", "few trigrams"])
+async def test_any_combination_of_short_and_long_words_is_found(
+    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, max_trigrams: int
+) -> None:
+    monkeypatch.setattr(sqlite_search, "_MAX_TRIGRAMS", max_trigrams)
+    monkeypatch.setattr(sql_lists, "_is_worth_scanning", lambda *_: False)
+    monkeypatch.setattr(sql_lists, "_NEWEST", 8)
+    monkeypatch.setattr(filter_sample, "SAMPLE_SIZE", 60)
+    dice, words = random.Random(5), ("福袋", "春", "Öl", "Q4", "z", "7'", "zoo", "winter", "セール")
+    titles = [dice.choice(("", " ", "-")).join(dice.sample(words, 4)) for _ in range(60)]
+    for number, title in enumerate(titles):
+        await store.add_many([draft(f"link-{number}", title=title, created_at=later(number))])
+    for _ in range(60):
+        wanted = dice.sample([*(word.lower() for word in words), "qx"], dice.randint(1, 4))
+        selection = LinkFilter(" ".join(wanted), by_words=True)
+        expected = [
+            title for title in reversed(titles) if all(word in title.lower() for word in selection.required_texts)
+        ]
+        assert [link.title for link in (await store.page(3, None, selection)).links] == expected[:3], wanted
+        assert await store.count(selection) == await store.count(selection, 99) == len(expected), wanted
+
+
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
 async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
     kind: str, request: pytest.FixtureRequest, tmp_path: Path
@@ -167,15 +191,21 @@ async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
         statement = sa.select(links.c.title).where(condition)
         return set(await database.read(lambda connection: connection.scalars(statement)))
 
+    async def fetch(statement: sa.Executable) -> Rows:
+        return await database.read(partial(fetch_all, statement=statement))
+
     async with opened(SqlLinkRepository(database)) as store:
         await store.add_many([draft(f"link-{number}", title=title) for number, title in enumerate(titles)])
         for title in titles:
-            with_index = await find(database.search.look_up_texts([[title]], SearchScope()))
+            with_index = await find(database.search.look_up_texts([[title]], SearchScope(), {}))
             assert title in with_index
             assert await find(database.search.contains(title)) == with_index, title
         await store.add_many([draft("Qz", "https://example.com/#vw", title="新Q4版 J'y🐈 ᲐᲑ")])
         for text in (*titles, "Qz 新Q4版 J'y🐈 აბ [] https://example.com/#vw"):
             for short in {text[start : start + length] for start in range(len(text)) for length in (1, 2)}:
-                with_index = await find(database.search.look_up_texts([[short]], SearchScope()))
+                with_index = await find(database.search.look_up_texts([[short]], SearchScope(), {}))
                 # SQLite also finds the spaces at the end of the indexed text.
                 assert short.endswith(" ") or await find(database.search.contains(short)) == with_index, short
+                if (terms := await database.search.expand(short, fetch)) is not None:
+                    together = database.search.look_up_texts([[short, "example"]], SearchScope(), {short: terms})
+                    assert await find(together) == with_index, short

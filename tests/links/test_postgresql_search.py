@@ -23,7 +23,7 @@ async def test_a_lookup_finds_the_links_between_two_times(request: pytest.Fixtur
     database = await migrated_database("postgresql", request, tmp_path)
 
     async def find(since: datetime | None, until: datetime | None) -> list[datetime]:
-        is_found = database.search.look_up_texts([["link"]], SearchScope(since, until))
+        is_found = database.search.look_up_texts([["link"]], SearchScope(since, until), {})
         statement = sa.select(links.c.created_at).where(is_found).order_by(links.c.created_at)
         return list(await database.read(lambda connection: connection.scalars(statement)))
 

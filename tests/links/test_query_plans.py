@@ -172,7 +172,7 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
         (LinkFilter("code4321", tag="sale"), r"links_search\b"),
         (LinkFilter(domain="evil.example"), r"(?s)links_search\b.*links_expired_url"),
         (LinkFilter(tag="sale"), r"links_search(_tags)?\b"),
-        (LinkFilter("example zz", by_words=True), "links_search_trigrams"),
+        (LinkFilter("example zz", by_words=True), r"links_search\b"),
         (LinkFilter(state="disabled"), "links_disabled"),
         (LinkFilter(state="expired"), "links_with_end"),
         (LinkFilter(state="scheduled"), "links_with_start"),
@@ -224,6 +224,7 @@ async def test_postgresql_does_not_compute_trigrams_during_a_search(database: Re
         LinkFilter("größe", state="deleted"),
         LinkFilter("öl", created_after=NOW),
         LinkFilter("z"),
+        LinkFilter("福袋 q4 größe", by_words=True),
     ):
         await SqlLinkRepository(database).count(selection)
         plan = await database.plan(-1)

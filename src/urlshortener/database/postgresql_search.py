@@ -12,6 +12,7 @@ additional keys for the endings of all other trigrams, and for the first two cha
 import math
 from collections.abc import Iterator, Sequence
 from datetime import datetime
+from itertools import product
 from typing import Any
 
 from sqlalchemy import (
@@ -41,7 +42,7 @@ from urlshortener.database.schema import (
     searched_text,
     without_index,
 )
-from urlshortener.database.search import TRIGRAM_LENGTH, SearchScope, has_only_ascii_case
+from urlshortener.database.search import TRIGRAM_LENGTH, Expansions, Fetch, SearchScope, has_only_ascii_case
 
 _TAGS = table("links_search_tags", column("tag"), column("created_at", UtcTime()), column("link"))  # migration 0023
 _KEYS = ARRAY(BigInteger)
@@ -70,13 +71,19 @@ class PostgresqlSearch:
             contains = or_(contains, and_(has_turkish_i, _contains_in_any_case(text)))
         return without_index(contains)
 
-    def look_up_texts(self, alternatives: Sequence[Sequence[str]], scope: SearchScope) -> ColumnElement[bool]:
+    async def expand(self, text: str, fetch: Fetch) -> Sequence[str] | None:
+        """The lookup itself lists the trigrams. For one ASCII character, there are up to 2,500."""
+        return None if len(text) == 1 and text.isascii() else [text]
+
+    def look_up_texts(
+        self, alternatives: Sequence[Sequence[str]], scope: SearchScope, expansions: Expansions
+    ) -> ColumnElement[bool]:
         in_time = []
         if scope.since is not None or scope.until is not None:
             periods = list(periods_between(scope.since, scope.until))
             in_time = [func.links_search_periods(links.c.created_at, type_=_KEYS).overlap(periods)]
         # Unless each alternative is one complete lookup, PostgreSQL may check it again for each link.
-        return or_(*(and_(lookup, *in_time) for texts in alternatives for lookup in _lookups(texts)))
+        return or_(*(and_(*keys, *in_time) for texts in alternatives for keys in product(*map(_lookups, texts))))
 
     def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool] | None:
         if scope.newest is None:  # each entry of the index would need a separate lookup of its link
@@ -103,17 +110,17 @@ def _second_of(time: datetime) -> int:
     return min(max(math.floor(time.timestamp()), 0), _LAST_SECOND)
 
 
-def _lookups(texts: Sequence[str]) -> Sequence[ColumnElement[bool]]:
-    """Return conditions for the index. A link that contains all the texts meets at least one of them."""
+def _lookups(text: str) -> Sequence[ColumnElement[bool]]:
+    """Return conditions for the index. A link that contains the text meets at least one of them."""
     trigrams = func.links_search_trigrams(SEARCHED_TEXT, type_=_KEYS)
-    if len(texts[0]) >= TRIGRAM_LENGTH:
-        return [and_(*(trigrams.contains(func.links_search_trigrams(text)) for text in texts))]
-    ending = func.right(func.lower(texts[0]), 2)  # in some locales, the lower case of İ has two characters
-    return [
-        # Without the subquery, the planner would expect that every link has one of so many keys.
-        trigrams.overlap(select(func.links_search_usual_trigrams(ending)).scalar_subquery()),
-        func.links_search_other_endings(SEARCHED_TEXT, type_=ARRAY(Text)).contains(array([ending])),
-    ]
+    if len(text) >= TRIGRAM_LENGTH:
+        return [trigrams.contains(func.links_search_trigrams(text))]
+    ending = func.right(func.lower(text), 2)  # in some locales, the lower case of İ has two characters
+    has_other_ending = func.links_search_other_endings(SEARCHED_TEXT, type_=ARRAY(Text)).contains(array([ending]))
+    if not text.isascii() and has_only_ascii_case(text):  # no usual trigram ends with such a text
+        return [has_other_ending]
+    # Without the subquery, the planner would expect that every link has one of so many keys.
+    return [trigrams.overlap(select(func.links_search_usual_trigrams(ending)).scalar_subquery()), has_other_ending]
 
 
 def _contains_in_any_case(text: str) -> ColumnElement[bool]:

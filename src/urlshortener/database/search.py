@@ -1,13 +1,19 @@
 """The interface for finding links by a text or a tag (docs/decisions/0019-finding-links.md)."""
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol
 
-from sqlalchemy import ColumnElement, TableClause
+from sqlalchemy import ColumnElement, Executable, TableClause
 
 TRIGRAM_LENGTH = 3
+
+Expansions = Mapping[str, Sequence[str]]
+"""The results of `LinkSearch.expand`, by text."""
+
+Fetch = Callable[[Executable], Awaitable[Sequence[Sequence[Any]]]]
+"""Runs a statement, and returns its rows."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,10 +49,20 @@ class LinkSearch(Hashable, Protocol):
         """
         ...
 
-    def look_up_texts(self, alternatives: Sequence[Sequence[str]], scope: SearchScope) -> ColumnElement[bool]:
+    async def expand(self, text: str, fetch: Fetch) -> Sequence[str] | None:
+        """Return the terms of the index for a text of one or two characters, or None if there are too many.
+
+        New links may add terms, so the result is valid for only one search.
+        """
+        ...
+
+    def look_up_texts(
+        self, alternatives: Sequence[Sequence[str]], scope: SearchScope, expansions: Expansions
+    ) -> ColumnElement[bool]:
         """Return a condition that uses an index to find the links that contain all texts of one of the alternatives.
 
-        It may find other links too. A text that is shorter than a trigram must be the only text of its alternative.
+        It may find other links too. A text of one or two characters must be in `expansions`, or be the only text of
+        its alternative.
         """
         ...
 

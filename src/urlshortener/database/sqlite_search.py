@@ -4,21 +4,38 @@ Both indexes return row numbers in order, and rows are numbered in the order of 
 with the newest match, and stop early.
 
 A text of one or two characters is looked up as the beginning of a trigram. The indexed text ends with two spaces, so
-that a trigram begins at each of its characters. Such a lookup returns row numbers in no particular order.
+that a trigram begins at each of its characters. Usually, the index has only a few such trigrams, and the query lists
+them. Otherwise, all their entries are read, which returns row numbers in no particular order.
 """
 
 import sys
 from collections.abc import Sequence
 from datetime import datetime
 
+import sqlalchemy
 from sqlalchemy import ColumnElement, Select, and_, column, func, literal_column, or_, select, table, union_all
 
 from urlshortener.database.schema import SEARCHED_TEXT, links
-from urlshortener.database.search import TRIGRAM_LENGTH, SearchScope, has_only_ascii_case
+from urlshortener.database.search import TRIGRAM_LENGTH, Expansions, Fetch, SearchScope, has_only_ascii_case
 
 _TEXTS = table("links_search", column("rowid"), column("links_search"))  # a full-text index, see migration 0010
 _TRIGRAMS = table("links_search_trigrams", column("term"), column("doc"))  # its entries, see migration 0028
 _TAGS = table("links_search_tags", column("tag"), column("link"))  # see migration 0020
+
+# Skips from one trigram to the next. With DISTINCT or `>`, SQLite would read all entries of each trigram.
+_TRIGRAMS_BETWEEN = sqlalchemy.text("""
+WITH RECURSIVE found(term) AS (
+    SELECT (SELECT term FROM links_search_trigrams WHERE term BETWEEN :first AND :last ORDER BY term LIMIT 1)
+    UNION ALL
+    SELECT (
+        SELECT term FROM links_search_trigrams WHERE term BETWEEN found.term || char(1) AND :last ORDER BY term LIMIT 1
+    ) FROM found WHERE term IS NOT NULL
+)
+SELECT term FROM found WHERE term IS NOT NULL LIMIT :limit
+""")
+_MAX_TRIGRAMS = 100  # each one in a query makes it slower
+_LAST_ENDING = 2 * chr(sys.maxunicode)
+_NO_MATCH = '""'  # an empty phrase
 
 _ROW: ColumnElement[int] = literal_column("links.rowid")
 _MAX_ROW = 2**63 - 1
@@ -40,9 +57,18 @@ class SqliteSearch:
         in_any_case = SEARCHED_TEXT.bool_op("GLOB")(f"*{''.join(map(_in_any_case, text))}*")
         return or_(links.c.title.contains(text, autoescape=True), in_any_case)  # the first check is faster
 
-    def look_up_texts(self, alternatives: Sequence[Sequence[str]], scope: SearchScope) -> ColumnElement[bool]:
-        short = [texts[0] for texts in alternatives if len(texts[0]) < TRIGRAM_LENGTH]
-        query = " OR ".join(" AND ".join(map(_as_phrase, texts)) for texts in alternatives if texts[0] not in short)
+    async def expand(self, text: str, fetch: Fetch) -> Sequence[str] | None:
+        trigrams = []
+        for form in _indexed_forms(text):
+            statement = _TRIGRAMS_BETWEEN.bindparams(first=form, last=form + _LAST_ENDING, limit=_MAX_TRIGRAMS + 1)
+            trigrams += [row[0] for row in await fetch(statement)]
+        return trigrams if len(trigrams) <= _MAX_TRIGRAMS else None
+
+    def look_up_texts(
+        self, alternatives: Sequence[Sequence[str]], scope: SearchScope, expansions: Expansions
+    ) -> ColumnElement[bool]:
+        short = [first for first, *_ in alternatives if len(first) < TRIGRAM_LENGTH and first not in expansions]
+        query = " OR ".join(_query_for(texts, expansions) for texts in alternatives if texts[0] not in short)
         lookups = [select(_TEXTS.c.rowid).where(_TEXTS.c.links_search.match(query))] if query else []
         if not short:
             return _is_among(lookups[0], scope)
@@ -63,7 +89,13 @@ def _indexed_forms(text: str) -> set[str]:
 
 
 def _with_prefix(prefix: str) -> Select[tuple[int]]:
-    return select(_TRIGRAMS.c.doc).where(_TRIGRAMS.c.term.between(prefix, prefix + 2 * chr(sys.maxunicode)))
+    return select(_TRIGRAMS.c.doc).where(_TRIGRAMS.c.term.between(prefix, prefix + _LAST_ENDING))
+
+
+def _query_for(texts: Sequence[str], expansions: Expansions) -> str:
+    """Return a full-text query for the links that contain all these texts."""
+    choices = (" OR ".join(map(_as_phrase, expansions.get(text, [text]))) for text in texts)
+    return " AND ".join(f"({choice or _NO_MATCH})" for choice in choices)
 
 
 def _as_phrase(text: str) -> str:

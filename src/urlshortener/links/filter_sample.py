@@ -10,8 +10,9 @@ from functools import partial
 from typing import NamedTuple
 
 from urlshortener.database.base import Database, fetch_all
+from urlshortener.database.search import TRIGRAM_LENGTH
 from urlshortener.links.selection import LinkFilter
-from urlshortener.links.sql_selection import FilterConditions, Spelling, Term
+from urlshortener.links.sql_selection import MAX_LOOKED_UP_WORDS, FilterConditions, Spelling, Term
 from urlshortener.links.text_sample import TextSample
 
 SAMPLE_SIZE = 200
@@ -80,7 +81,8 @@ class FilterSample:
         for word_spellings in conditions.short_words.values():
             matching = _with_term(matching, "text", word_spellings)
         for word, share in _short_word_shares(conditions, sampled).items():
-            if share < min(term_shares.values()):
+            is_in_many_trigrams = len(word) == 1 and word.isascii()  # this makes each match much slower to find
+            if share < min(term_shares.values()) and (share < RARE or not is_in_many_trigrams):
                 conditions = replace(conditions, short_word=word)
                 term_shares["text"] = share
         until, matches = conditions.until, set(matching)
@@ -129,15 +131,18 @@ class FilterSample:
         return frozenset(term for term, share in self.term_shares.items() if share >= min_share)
 
 
+def texts_to_expand(conditions: FilterConditions, sampled: Sequence[SampledLink]) -> Sequence[str]:
+    """Return the spellings of the rarest short words, except those that are long enough for a trigram."""
+    shares = _short_word_shares(conditions, sampled)
+    words = sorted(shares, key=shares.__getitem__)[:MAX_LOOKED_UP_WORDS]
+    return [text for word in words for (text,) in conditions.short_words[word] if len(text) < TRIGRAM_LENGTH]
+
+
 def _short_word_shares(conditions: FilterConditions, sampled: Sequence[SampledLink]) -> Mapping[str, float]:
     """Return the share of links with each short word, except for the words that are too common to look up."""
-    shares = {}
-    for word, spellings in conditions.short_words.items():
-        share = len(_with_term(sampled, "text", spellings)) / SAMPLE_SIZE
-        is_in_many_trigrams = len(word) == 1 and word.isascii()  # this makes each match much slower to find
-        if share < (RARE if is_in_many_trigrams else _MIN_SHARE_FOR_SCAN):
-            shares[word] = share
-    return shares
+    words = conditions.short_words
+    shares = {word: len(_with_term(sampled, "text", words[word])) / SAMPLE_SIZE for word in words}
+    return {word: share for word, share in shares.items() if share < _MIN_SHARE_FOR_SCAN}
 
 
 def _with_term(sampled: Sequence[SampledLink], term: Term, spellings: Sequence[Spelling]) -> list[SampledLink]:

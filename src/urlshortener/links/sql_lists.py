@@ -14,7 +14,7 @@ from sqlalchemy import Executable, select
 
 from urlshortener.database.base import Database, Rows, columns_of, fetch_all
 from urlshortener.database.schema import links
-from urlshortener.links.filter_sample import RARE, FilterSample, SampledLinks
+from urlshortener.links.filter_sample import RARE, FilterSample, SampledLinks, texts_to_expand
 from urlshortener.links.link import Link
 from urlshortener.links.selection import (
     ACTIVE,
@@ -165,7 +165,11 @@ class SqlLinkLists:
         return await self.count(selection.without_terms, _MANY) == _MANY
 
     async def _sample(self, conditions: FilterConditions) -> FilterSample:
-        sample = FilterSample.of(conditions, await self._sampled.read(conditions))
+        sampled, expansions = await self._sampled.read(conditions), {}
+        for text in texts_to_expand(conditions, sampled):
+            if (terms := await self._database.search.expand(text, self._read)) is not None:
+                expansions[text] = terms
+        sample = FilterSample.of(replace(conditions, expansions=expansions), sampled)
         await asyncio.sleep(0)  # let redirects run before the next statement is built
         return sample
 

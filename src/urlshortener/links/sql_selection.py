@@ -21,7 +21,7 @@ from urlshortener.database.schema import (
     links,
     without_index,
 )
-from urlshortener.database.search import TRIGRAM_LENGTH, LinkSearch, SearchScope
+from urlshortener.database.search import TRIGRAM_LENGTH, Expansions, LinkSearch, SearchScope
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
 from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter
@@ -44,7 +44,7 @@ _TERMS: Sequence[Term] = ("text", "tag", "domain")
 _TAGS = type_coerce(links.c.tags, Text)
 _HAS_SHORT_TARGET = func.length(links.c.target) <= SEARCHED_LENGTH
 _SAMPLED = links.alias("sampled")
-_MAX_LOOKED_UP_WORDS = 3  # each further word would multiply the number of spellings
+MAX_LOOKED_UP_WORDS = 3  # each further word would multiply the number of spellings
 _CACHE_SIZE = 8  # a list and its total need the same conditions in several statements, and building them is slow
 
 
@@ -57,6 +57,7 @@ class FilterConditions:
     now: datetime
     until: datetime | None = None  # if set, lookups may skip links that were created later
     parts: Mapping[str, Sequence[str]] = field(default_factory=dict)  # only these parts of a text are looked up
+    expansions: Expansions = field(default_factory=dict)  # these short texts are looked up like longer ones
     short_word: str = ""  # if set, this word of the text is looked up instead of all terms
 
     @property
@@ -68,9 +69,8 @@ class FilterConditions:
     @property
     def spellings(self) -> Mapping[Term, Sequence[Spelling]]:
         """For each term, the ways in which it can appear in the searched text of a link, without `short_words`."""
-        words = [word for word in self.selection.required_texts if len(word) >= TRIGRAM_LENGTH]
         spellings: dict[Term, Sequence[Spelling]] = {
-            "text": list(product(*map(_spellings_of, words[:_MAX_LOOKED_UP_WORDS]))),
+            "text": list(product(*map(_spellings_of, self._looked_up_words))),
             "tag": [(_as_json(self.selection.tag or ""),)],
             "domain": [(f"{before}{self.selection.domain}",) for before in "/."],
         }
@@ -78,9 +78,20 @@ class FilterConditions:
 
     @property
     def short_words(self) -> Mapping[str, Sequence[Spelling]]:
-        """The words of one or two characters, with their spellings. Such a word can only be looked up on its own."""
+        """The words of one or two characters that can only be looked up on their own, with their spellings."""
         words = (word for word in self.selection.required_texts if 0 < len(word) < TRIGRAM_LENGTH)
-        return {word: [(text,) for text in _spellings_of(word)] for word in words}
+        return {word: [(text,) for text in _spellings_of(word)] for word in words if word not in self._looked_up_words}
+
+    @property
+    def _looked_up_words(self) -> Sequence[str]:
+        """The words that are looked up together."""
+        words = (
+            word for word in self.selection.required_texts if len(word) >= TRIGRAM_LENGTH or self._is_expanded(word)
+        )
+        return list(words)[:MAX_LOOKED_UP_WORDS]
+
+    def _is_expanded(self, word: str) -> bool:
+        return all(text in self.expansions for text in _spellings_of(word) if len(text) < TRIGRAM_LENGTH)
 
     def can_look_up(self, terms: Collection[Term]) -> bool:
         """Whether these terms contain anything to look up. Short words count only if `short_word` is set."""
@@ -150,7 +161,7 @@ class FilterConditions:
         has_tag = self.database.search.look_up_tag(self.selection.tag or "", scope) if self.terms == {"tag"} else None
         if has_tag is not None:
             return [has_tag, rest]
-        is_found = self.database.search.look_up_texts(self._alternatives(terms), scope)
+        is_found = self.database.search.look_up_texts(self._alternatives(terms), scope, self.expansions)
         checks = [rest, *map(self._recheck, sorted(terms))]
         if "domain" not in terms:
             return [is_found, *checks]
@@ -222,8 +233,9 @@ def count_statement(conditions: Conditions, limit: int | None) -> Select[Any]:
     return select(func.count()).select_from(matches.subquery())
 
 
+@lru_cache(_CACHE_SIZE)
 def _spellings_of(text: str) -> Sequence[str]:
-    return list(dict.fromkeys([text, _as_in_tag(text), *escaped_spellings(text)]))
+    return tuple(dict.fromkeys([text, _as_in_tag(text), *escaped_spellings(text)]))
 
 
 @lru_cache(_CACHE_SIZE)
