@@ -1,5 +1,6 @@
 """API keys, stored in SQLite and in PostgreSQL."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 from unittest.mock import AsyncMock
@@ -8,7 +9,7 @@ from uuid import uuid4
 import pytest
 
 from tests.accounts.conftest import Clock
-from urlshortener.accounts import api_keys
+from urlshortener.accounts import api_keys, last_uses
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.database.base import Database
 from urlshortener.errors import Forbidden, InvalidBody, InvalidParameter, StoreUnavailable
@@ -107,6 +108,19 @@ async def test_the_last_use_of_a_key_is_saved(keys: ApiKeys, clock: Clock) -> No
     await keys.find(secret)
     await keys.last_uses.save()
     assert {key.name: key.last_used_at for key in await keys.list(ADMIN)} == {"newsletter": clock.now, "unused": None}
+
+
+async def test_the_first_use_of_a_key_is_saved_without_waiting_a_minute(
+    keys: ApiKeys, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(last_uses, "_PAUSE_SECONDS", 0)
+    _, secret = await keys.create(ADMIN, "newsletter", Role.EDITOR)
+    async with asyncio.timeout(20), asyncio.TaskGroup() as tasks:
+        saving = tasks.create_task(keys.last_uses.save_regularly())
+        await keys.find(secret)
+        while not (await keys.list(ADMIN))[0].last_used_at:
+            pass
+        saving.cancel()
 
 
 async def test_only_admins_manage_keys(keys: ApiKeys) -> None:

@@ -12,11 +12,12 @@ from tests.web.pages import text_of
 
 async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncClient) -> None:
     created = await browser.post("/ui/keys", data={"name": "Newsletter", "role": "viewer", "end": "2030-12-31"})
-    assert re.search(r"us_\w{37}\b", created.text)
+    [ending] = set(re.findall(r"us_\w{33}(\w{4})\b", created.text))
     page = await browser.get("/ui/keys")
     assert "us_" not in page.text
     assert 'href="http://s.example/docs"' in page.text
-    assert "Newsletter · Only read created Nov 23, 2026 by admin, never used, ends Jan 1, 2031" in text_of(page)
+    assert f"Newsletter …{ending} · Only read" in text_of(page)
+    assert "created Nov 23, 2026 by admin, never used, ends Jan 1, 2031" in text_of(page)
     [key] = re.findall('name="revoke" value="([^"]*)"', page.text)
     assert "Revoke the key “Newsletter”?" in text_of(await browser.post("/ui/keys", data={"revoke": key}))
     assert "Newsletter" in text_of(await browser.get("/ui/keys"))

@@ -1,4 +1,4 @@
-"""API keys, stored in the links database. The database contains only their hashes."""
+"""API keys, stored in the links database. It contains only their hashes and last four characters."""
 
 import asyncio
 import dataclasses
@@ -27,6 +27,7 @@ MAX_NAME_LENGTH = 64
 KEY_NAME_PREFIX = "key "  # distinguishes keys from people in the history of links
 _PREFIX = "us_"
 _LENGTH = 40
+_ENDING_LENGTH = 4
 _LETTERS = string.ascii_letters + string.digits
 
 _FRESH_SECONDS = 0.5  # how long a key is cached; a revoked key stops working after this time
@@ -48,6 +49,7 @@ class ApiKey:
     last_used_at: datetime | None  # up to a minute old
     revoked_at: datetime | None
     space: str = FIRST_SPACE
+    ends_with: str | None = None  # the last characters of the secret; None if an earlier version created the key
 
     @property
     def principal_name(self) -> str:
@@ -93,7 +95,8 @@ class ApiKeys:
         if expires_at is not None and expires_at <= now:
             raise InvalidBody(Message("expires_at must be in the future."), "expires_at")
         secret = _PREFIX + "".join(secrets.choice(_LETTERS) for _ in range(_LENGTH - len(_PREFIX)))
-        key = ApiKey(uuid4(), name, role, now, principal.name, expires_at, None, None, principal.space)
+        ending = secret[-_ENDING_LENGTH:]
+        key = ApiKey(uuid4(), name, role, now, principal.name, expires_at, None, None, principal.space, ending)
         row = {**dataclasses.asdict(key), "digest": _digest(secret)}
 
         async def work(connection: AsyncConnection) -> None:
@@ -155,7 +158,7 @@ class ApiKeys:
                     raise
         if known is None or not known.key.is_valid(now := self._now()):
             return None
-        self.last_uses.add(known.key.id, now)
+        self.last_uses.add(known.key.id, now, is_first=known.key.last_used_at is None)
         return Principal(known.key.principal_name, Role(known.key.role), known.key.space)
 
     async def forget_revoked_regularly(self) -> None:

@@ -1,6 +1,7 @@
 """Saves when API keys and sessions were last used, in batches."""
 
 import asyncio
+from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
@@ -12,6 +13,7 @@ from urlshortener.errors import Unavailable
 from urlshortener.telemetry import LOG
 
 _SAVE_SECONDS = 60.0
+_PAUSE_SECONDS = 1.0
 
 
 class LastUses:
@@ -25,15 +27,22 @@ class LastUses:
         is_later = or_(table.c.last_used_at.is_(None), table.c.last_used_at < bindparam("used_at"))
         self._statement = update(table).where(key == bindparam("row_key"), is_later)
         self._used: dict[Any, datetime] = {}
+        self._has_first_use = asyncio.Event()
 
-    def add(self, key: Any, at: datetime) -> None:
-        """Record a use. It is saved within about a minute, if `save_regularly` runs."""
+    def add(self, key: Any, at: datetime, *, is_first: bool = False) -> None:
+        """Record a use. If `save_regularly` runs, it is saved within about a minute, and a first use within a second."""
         self._used[key] = at
+        if is_first:
+            self._has_first_use.set()
 
     async def save_regularly(self) -> None:
-        """Save the uses every minute, until cancelled."""
+        """Save the uses every minute and after each first use, until cancelled."""
         while True:
-            await asyncio.sleep(_SAVE_SECONDS)
+            await asyncio.sleep(_PAUSE_SECONDS)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_SAVE_SECONDS - _PAUSE_SECONDS):
+                    await self._has_first_use.wait()
+            self._has_first_use.clear()
             try:
                 await self.save()
             except Unavailable:

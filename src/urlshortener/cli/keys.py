@@ -61,7 +61,8 @@ async def _list(keys: ApiKeys, zone: tzinfo) -> int:
         print("There are no keys, except ADMIN_TOKEN. `urlshortener keys create NAME` creates one.")
     for key in found:
         end, use = _format(key.expires_at, zone, "no end"), _format(key.last_used_at, zone, "unused")
-        print(f"{key.id}  {key.role:6}  {end:16}  {use:16}  {key.name}{_format_space(key.space)}")
+        ending = f"...{key.ends_with}" if key.ends_with else ""
+        print(f"{key.id}  {key.role:6}  {end:16}  {use:16}  {ending:7}  {key.name}{_format_space(key.space)}")
     return 0
 
 

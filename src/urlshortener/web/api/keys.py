@@ -51,10 +51,15 @@ class Key:
     created_by: str
     expires_at: datetime | None
     last_used_at: Annotated[datetime | None, Field(description="Up to a minute old.")]
+    ends_with: Annotated[
+        str | None, Field(description="The last four characters of the secret. null if an earlier version created it.")
+    ]
 
     @classmethod
     def of(cls, key: ApiKey) -> "Key":
-        return cls(key.id, key.name, key.role, key.created_at, key.created_by, key.expires_at, key.last_used_at)
+        return cls(
+            key.id, key.name, key.role, key.created_at, key.created_by, key.expires_at, key.last_used_at, key.ends_with
+        )
 
 
 @dataclass(frozen=True, slots=True)
