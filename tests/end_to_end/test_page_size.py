@@ -49,7 +49,7 @@ def create_full_list(system: System) -> list[str]:
     return [
         create_link(
             system,
-            f"https://example.com/{noise(500).hex()}",
+            f"https://example.com/{noise(500).hex()}?utm_source={noise(20).hex()}",
             code=f"link-{number}",
             title=noise(32).hex(),
             tags=["sale", "poster" if number else "flyer", *(noise(10).hex() for _ in range(8))],

@@ -181,7 +181,7 @@ async def test_the_download_of_tags_marks_incomplete_numbers(
 async def test_the_list_of_tags_shows_30_days_instead_of_older_ones(campaign: httpx.AsyncClient, query: str) -> None:
     all_links = await campaign.get(f"/ui/clicks?{query}")
     tags = await campaign.get(follow(all_links, "Compare tags"))
-    assert "Oct 25, 2026 – Nov 23, 2026" in text_of(tags)
+    assert "Oct 25 – Nov 23, 2026" in text_of(tags)
 
 
 @pytest.mark.parametrize("query", ["/pets?total=1", "/pets?csv=links", "?period=7d&csv=tags"])
@@ -196,7 +196,7 @@ async def test_totals_and_downloads_have_a_time_limit(
 
 async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.AsyncClient) -> None:
     ended = text_of(await campaign.get("/ui/clicks?from=2026-11-20&to=2026-11-22"))
-    assert "Previous period: Nov 17, 2026 – Nov 19, 2026" in ended
+    assert "Previous period: Nov 17 – 19, 2026" in ended
     assert "Previous period: Nov 22, 2026, up to the current time" in text_of(
         await campaign.get("/ui/clicks?period=today")
     )
@@ -311,10 +311,10 @@ async def test_a_period_includes_the_clicks_that_are_too_old_for_the_graph(
     record = {"0Google": 5, "8c": 5, "948": 5}
     await archive.save(day_number(date(2025, 3, 10)), {"cat": record, ALL_LINKS: record})
     await archive.clean_up(clock.at.date(), RETENTION)
-    for last_day, shown, expected in [("2025-03-31", "Mar 31, 2025", "5"), ("2026-11-23", "Nov 23, 2026", "6")]:
+    for last_day, shown, expected in [("2025-03-31", " – 31, 2025", "5"), ("2026-11-23", ", 2025 – Nov 23, 2026", "6")]:
         page = await browser.get(f"{path}?from=2025-03-01&to={last_day}")
         assert figures(page)["Clicks by people"] == expected
-        assert f"Mar 1, 2025 – {shown}" in text_of(page)
+        assert f"Mar 1{shown}" in text_of(page)
         assert "The graph has no clicks before" in text_of(page)
         table = await browser.get(f"{path}?from=2025-03-01&to={last_day}&csv=clicks")
         assert "2025-03-10" not in table.text, "a deleted count must not appear as 0"

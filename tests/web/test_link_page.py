@@ -61,7 +61,7 @@ async def test_a_value_in_a_breakdown_links_to_the_graph_of_its_clicks(
     assert address is not None
     filtered = await browser.get(page.url.join(address[1].replace("&amp;", "&")))
     assert figures(filtered)["Clicks by people"] == "2"
-    assert "Oct 25, 2026 – Nov 23, 2026" in text_of(filtered)
+    assert "Oct 25 – Nov 23, 2026" in text_of(filtered)
     assert 'href="/ui/links/cat?period=30d" aria-label="Remove the filter Germany"' in filtered.text
 
 
@@ -91,7 +91,7 @@ async def test_any_dates_can_be_chosen(browser: httpx.AsyncClient, stats: Sqlite
     await stats.record([access_event("cat", n, clock.at - timedelta(days=n)) for n in range(10)])
     page = await browser.get("/ui/links/cat?from=2026-11-15&to=2026-11-18")
     assert figures(page)["Clicks by people"] == "4"
-    assert "Nov 15, 2026 – Nov 18, 2026" in text_of(page)
+    assert "Nov 15 – 18, 2026" in text_of(page)
     today = text_of(await browser.get("/ui/links/cat?from=2026-11-18&to=soon"))
     assert "Nov 23, 2026 Clicks by people" in today and " – " not in today
     assert (await browser.get("/ui/links/cat?from=2027-11-18&to=2027-11-19")).status_code == 422

@@ -61,6 +61,16 @@ async def test_links_remain_selected_after_a_change(browser: httpx.AsyncClient) 
     assert set(re.findall(r'name="code" value="(\w+)"[^>]* checked', page.text)) == {"cat1", "dog"}
 
 
+async def test_enabling_counts_and_undoes_only_the_links_that_were_disabled(browser: httpx.AsyncClient) -> None:
+    await change(browser, action="disable", code=["cat1", "cat2"])
+    changed = await change(browser, action="enable", code=["cat1", "dog"])
+    page = await browser.get(changed.headers["Location"])
+    assert "Enabled 1 link. Undo" in text_of(page)
+    undo = dict(re.findall(r'name="(\w+)" value="(\w+)"', page.text.partition('id="undo"')[2].partition("</form>")[0]))
+    assert "Disabled 1 link." in await result_of(browser, await browser.post("/ui/change", data=undo))
+    assert {*await found(browser, state="disabled")} == {"cat1", "cat2"}
+
+
 async def test_links_end_after_the_chosen_day(browser: httpx.AsyncClient) -> None:
     await change(browser, action="set_end", end="2026-12-24", zone="Asia/Tokyo", code="dog")
     assert "until Dec 24, 2026, 15:00" in text_of(await browser.get("/ui"))

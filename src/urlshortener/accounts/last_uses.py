@@ -30,7 +30,7 @@ class LastUses:
         self._has_first_use = asyncio.Event()
 
     def add(self, key: Any, at: datetime, *, is_first: bool = False) -> None:
-        """Record a use. If `save_regularly` runs, it is saved within about a minute, and a first use within a second."""
+        """Record a use. `save_regularly` saves it within about a minute, or within a second if it is the first."""
         self._used[key] = at
         if is_first:
             self._has_first_use.set()

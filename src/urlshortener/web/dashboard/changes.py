@@ -64,6 +64,20 @@ def message_of(query: QueryParams) -> str:
     return translate(_ACTIONS[action][1], links=count_links(int(count)))
 
 
+@dataclass(frozen=True, slots=True)
+class Undo:
+    """The action that reverts the preceding change, and the links to which it applies."""
+
+    action: str = ""
+    codes: Sequence[str] = ()
+
+    @classmethod
+    def of_toggle(cls, query: QueryParams, max_codes: int) -> "Undo":
+        """Return how to revert "Enable" or "Disable". After other changes, the result has no codes."""
+        action = {"enable": "disable", "disable": "enable"}.get(query.get("done", ""))
+        return cls(action, query.getlist("toggled")[:max_codes]) if action else cls()
+
+
 _PAGES = {"print": QR_CODES, "download": DOWNLOAD}
 """Actions that open another page for the selected links."""
 
@@ -135,19 +149,24 @@ class ChangePages:
         change = _read_change(form, view)
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
-        newly_disabled = await self._enabled_codes(principal, codes) if change.enabled is False else []
+        toggled = await self._toggled_codes(principal, codes, change)
         count = (await self._links.change_many(principal, codes, change, own_hosts)).count
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
-        # Restored links are not selected, or the next "Delete" would include them.
-        return _finished(view, form["action"], count, selected=() if change.restore else codes, disabled=newly_disabled)
+        selected = () if change.restore else codes  # otherwise, the next "Delete" would include the restored links
+        return _finished(view, form["action"], count if toggled is None else len(toggled), selected, toggled or ())
 
-    async def _enabled_codes(self, principal: Principal, codes: Sequence[str]) -> Sequence[str]:
+    async def _toggled_codes(
+        self, principal: Principal, codes: Sequence[str], change: BulkChange
+    ) -> Sequence[str] | None:
+        """Return the links whose state "Enable" or "Disable" will change. None for other changes, or if unknown."""
+        if not isinstance(change.enabled, bool):
+            return None
         try:
             page = await self._links.list(principal, len(codes), None, LinkFilter(codes=tuple(codes)))
         except Unavailable:  # disabling a link matters more than offering "Undo"
-            return []
-        return [link.code for link in page.links if link.enabled]
+            return None
+        return [link.code for link in page.links if link.enabled != change.enabled]
 
     async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
         """Erase deleted links permanently, and return their number. Links that have been restored are kept."""
@@ -260,11 +279,11 @@ async def _step(
 
 
 def _finished(
-    view: ListView, action: str, count: int, selected: Sequence[str] = (), disabled: Sequence[str] = ()
+    view: ListView, action: str, count: int, selected: Sequence[str] = (), toggled: Sequence[str] = ()
 ) -> Response:
-    """Return to the list. The links in `selected` remain selected, and "Undo" enables those in `disabled`."""
-    selected = [code for code in selected if code not in disabled]  # keeps the URL short
-    return redirect(view.url_of(HOME, done=action, count=count, selected=selected, disabled=disabled))
+    """Return to the list. The links in `selected` remain selected, and "Undo" reverts those in `toggled`."""
+    selected = [code for code in selected if code not in toggled]  # keeps the URL short
+    return redirect(view.url_of(HOME, done=action, count=count, selected=selected, toggled=toggled))
 
 
 def _day(text: str) -> str:

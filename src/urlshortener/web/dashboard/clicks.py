@@ -20,13 +20,13 @@ from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.locations import Attribution, Locations
 from urlshortener.analytics.repository import LinkStats
-from urlshortener.analytics.service import AnalyticsService, Breakdown, Period, Series
+from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService, Breakdown, Period, Series
 from urlshortener.analytics.time_series import Interval, start_of_day
 from urlshortener.errors import InvalidParameter, NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import chart
-from urlshortener.web.translation import DAY_AND_MONTH, country_name, format_date, local_time
+from urlshortener.web.translation import DAY_AND_MONTH, country_name, format_range, local_time
 
 _DAY = timedelta(days=1)
 _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
@@ -35,7 +35,6 @@ _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 _MAX_POINTS = 100
 _MAX_SECONDS = 3.0  # after this time, the page is shown without numbers, and loads them later
 _TOO_OLD = Message("Clicks from this period can no longer be filtered. Choose later dates.")
-TOP_LINKS = 10
 
 # Translators: a date pattern
 _DAY_AND_YEAR_PATTERN = Message("MMM d, yyyy")
@@ -321,10 +320,10 @@ class ClicksReader:
         if group is None and subject != ALL_LINKS:
             return {}
         if view.value:
-            return await self._analytics.top_links_by_value(group, *view.value, period, TOP_LINKS)
+            return await self._analytics.top_links_by_value(group, *view.value, period, MAX_RANKED_LINKS)
         if group:
-            return await self._analytics.top_links_of(group, period, TOP_LINKS)
-        return await self._analytics.top_links(period, TOP_LINKS)
+            return await self._analytics.top_links_of(group, period, MAX_RANKED_LINKS)
+        return await self._analytics.top_links(period, MAX_RANKED_LINKS)
 
     def _first_day_of_graph(self, view: View) -> date:
         """Return the first day that the graph can show. Earlier clicks are only kept as sums."""
@@ -418,10 +417,7 @@ def _format_change(total: int, before: int | None) -> str:
 
 def format_period(period: Period) -> str:
     """Return the first and the last day of a period, in the language of the reader."""
-    last_day = period.end - _DAY
-    if period.start == last_day:
-        return format_date(last_day)
-    return Message("%(first)s – %(last)s", first=period.start, last=last_day)
+    return format_range(period.start, period.end - _DAY)
 
 
 def _safe_name(text: str) -> str:

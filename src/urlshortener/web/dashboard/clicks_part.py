@@ -10,6 +10,7 @@ from starlette.responses import Response
 from urlshortener.links.link import Link
 from urlshortener.web.dashboard.clicks import Clicks, View
 from urlshortener.web.dashboard.render import html_response, render_text
+from urlshortener.web.dashboard.utm_parameters import clicks_by_source
 
 
 async def render_clicks(
@@ -33,6 +34,7 @@ async def render_clicks(
         zone=zone,
         target_changes=target_changes or {},
         links=links or {},
+        by_source=clicks_by_source(clicks.top_links if clicks else {}, links or {}),
     )
     return part + _version(part)
 

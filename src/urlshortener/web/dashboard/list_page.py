@@ -13,10 +13,11 @@ from urlshortener.errors import InvalidRequest, NotFound, Unavailable
 from urlshortener.links.link import Link
 from urlshortener.links.selection import ALL, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
+from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.csv_export import export_links
 from urlshortener.web.dashboard import HOME
-from urlshortener.web.dashboard.changes import FailedChange, message_of
+from urlshortener.web.dashboard.changes import FailedChange, Undo, message_of
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import read_counts
 from urlshortener.web.dashboard.link_form import (
@@ -36,6 +37,7 @@ from urlshortener.web.dashboard.qr_codes import (
     show_qr_codes,
 )
 from urlshortener.web.dashboard.render import (
+    count_links,
     is_partial,
     is_scripted,
     reader_zone,
@@ -147,7 +149,8 @@ class ListPages:
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),
         )
-        disabled = request.query_params.getlist("disabled")[:_LINKS_ON_A_PAGE]
+        deleted = await self._find_deleted(request, principal)
+        toggle = Undo.of_toggle(request.query_params, _LINKS_ON_A_PAGE)
         has_form = principal.has(Role.EDITOR) and not is_partial(request)
         response = await render(
             "links.html",
@@ -158,11 +161,10 @@ class ListPages:
             parameters=PARAMETERS,
             campaigns=await self._campaigns.recent(principal) if has_form else [],
             failed=failed,
-            selected=failed.codes or request.query_params.getlist("selected") + disabled,
+            selected=failed.codes or [*request.query_params.getlist("selected"), *toggle.codes],
             created=await self._find_link(request, principal, "created"),
-            deleted=await self._find_deleted(request, principal),
-            message=message_of(request.query_params),
-            disabled=disabled,
+            message=_deletion_message(deleted) if deleted else message_of(request.query_params),
+            undo=Undo("restore", deleted) if deleted else toggle,
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
             suggested_tags=common_tags(page.links),
@@ -211,3 +213,7 @@ class ListPages:
         except NotFound:
             return codes
         return []
+
+
+def _deletion_message(codes: Sequence[str]) -> str:
+    return Message("Deleted %(name)s", name=codes[0] if len(codes) == 1 else count_links(len(codes)))

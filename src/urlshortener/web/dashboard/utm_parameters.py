@@ -8,6 +8,7 @@ from urllib.parse import parse_qsl, quote, urlencode, urlsplit
 
 from urlshortener.errors import Unavailable
 from urlshortener.links.history import LinkChange
+from urlshortener.links.link import Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
@@ -61,6 +62,18 @@ class Campaigns:
 def parameters_of(url: str) -> dict[str, str]:
     """Return the campaign parameters of a URL."""
     return {name: value for name, value in parse_qsl(urlsplit(url).query) if name in PARAMETERS}
+
+
+def clicks_by_source(clicks: Mapping[str, int], links: Mapping[str, Link]) -> Counter[str]:
+    """Add up the clicks of links by the `utm_source` of their current targets. Both arguments are by code.
+
+    The key is empty for links without a source, and for codes that are not in `links`.
+    """
+    sources = {code: parameters_of(link.target).get("utm_source", "") for code, link in links.items()}
+    totals = Counter[str]()
+    for code, count in clicks.items():
+        totals[sources.get(code, "")] += count
+    return totals
 
 
 def removed_parameters(changes: Sequence[LinkChange], now: datetime) -> Sequence[str]:

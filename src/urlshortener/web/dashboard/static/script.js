@@ -343,7 +343,7 @@ document.addEventListener("htmx:afterSettle", (event) => {
   if (first) document.activeElement.blur(); // htmx has returned the focus to the form
   const row = staysInList ? listedLinks()[lastRow] : null;
   const start = saved ?? first ?? row ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
-  const message = document.querySelector("main p[role=alert]") ?? document.querySelector("p.message, #saved")?.firstChild;
+  const message = document.querySelector("main p[role=alert]") ?? document.querySelector("p.message, #undo:not(:focus-within) p, #saved")?.firstChild;
   setTimeout(() => { // let the screen reader read the new page first
     if (start && document.activeElement === document.body) {
       start.tabIndex = -1;
@@ -494,7 +494,12 @@ function offerParameters() {
   if (offer) offer.hidden = /^[^#]*[?&]utm_/.test(document.getElementById("url").value);
 }
 
-document.addEventListener("input", offerParameters);
+// The offer is accepted by default if the target is replaced, but not if only its parameters are deleted.
+document.addEventListener("input", ({ isTrusted, target }) => {
+  const box = document.querySelector("#keep-parameters[hidden] input");
+  if (box && isTrusted && target.id === "url") box.checked = target.value.split("?")[0] !== savedField(target).value.split("?")[0];
+  offerParameters();
+});
 
 // ---- keyboard shortcuts
 

@@ -1,0 +1,55 @@
+"""The table that adds up the clicks on links by the `utm_source` of their targets."""
+
+import re
+from collections.abc import Mapping
+
+import httpx
+import pytest
+
+from tests.web.conftest import Clock, access_event
+from tests.web.pages import shorten, text_of
+from urlshortener.analytics.service import MAX_RANKED_LINKS
+from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+
+
+async def create_clicked_links(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, clicks_by_query: Mapping[str, int]
+) -> None:
+    codes = []
+    for number, (query, clicks) in enumerate(clicks_by_query.items()):
+        await shorten(browser, f"https://example.com/?{query}", code=f"link{number}", tags="sale")
+        codes += [f"link{number}"] * clicks
+    await stats.record([access_event(code, number, clock.at) for number, code in enumerate(codes)])
+
+
+def sources(page: httpx.Response) -> list[tuple[str, str]]:
+    table = page.text.partition("Campaign source (UTM)")[2].partition("</table>")[0]
+    return re.findall(r'<th scope="row">([^<]*).*?<td>(\d+)', table)
+
+
+@pytest.mark.parametrize("path", ["/ui/clicks", "/ui/tags/sale"])
+async def test_links_with_the_same_source_are_added_up(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
+) -> None:
+    clicks = {"utm_source=radio": 3, "utm_source=e%20mail": 2, "a=1&utm_source=e+mail": 2, "utm_medium=print": 5}
+    await create_clicked_links(browser, stats, clock, clicks)
+    page = await browser.get(path)
+    assert sources(page) == [("e mail", "4"), ("radio", "3"), ("Without a source", "5")]
+    assert "most clicked links are included" not in text_of(page)
+
+
+async def test_the_table_is_left_out_if_no_link_has_a_source(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_medium=print": 1})
+    page = text_of(await browser.get("/ui/clicks"))
+    assert "Most clicked links" in page and "Campaign source" not in page
+
+
+async def test_the_table_says_if_it_has_only_the_most_clicked_links(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {f"utm_source=s{n}": 1 for n in range(MAX_RANKED_LINKS + 1)})
+    page = await browser.get("/ui/tags/sale")
+    assert sources(page)[8:] == [("Other", str(MAX_RANKED_LINKS - 8))]
+    assert f"Only the {MAX_RANKED_LINKS} most clicked links are included." in text_of(page)
