@@ -5,6 +5,9 @@ from enum import Enum
 
 from urlshortener.messages import Message, with_plain_numbers
 
+MISSING_CLICKS = Message("missing clicks")
+"""The subject of the check that every redirect was counted."""
+
 
 class Level(Enum):
     OK = "ok"

@@ -35,7 +35,7 @@ def test_numbers_move_without_disturbing_the_reader(chromium: Browser, system: S
         click(system, code)
         open_clicks(page, system, f"/ui/links/{code}", 1)
         page.get_by_text("Show the numbers").click()
-        page.get_by_text("Other periods").click()
+        page.get_by_title("Other periods").click()
         first_day = page.locator(".dates input").first
         first_day.fill("2026-01-02")
         click(system, code)
@@ -228,7 +228,7 @@ def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> No
         expect(rows.locator("th")).to_have_text(["advert a", "advert c", "advert b"])
         page.reload()  # the order is in the URL
         expect(rows.locator("th")).to_have_text(["advert a", "advert c", "advert b"])
-        page.get_by_text("Other periods").click()
+        page.get_by_title("Other periods").click()
         page.get_by_role("link", name="Last month").click()
         expect(rows.locator("td:nth-child(3)")).to_have_text(["0", "0", "0"])
 

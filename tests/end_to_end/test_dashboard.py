@@ -143,6 +143,7 @@ def test_a_person_finds_out_where_clicks_come_from(chromium: Browser, system: Sy
         expect(clicks_by_people(page)).to_be_in_viewport()
         page.reload()  # the address contains all of this
         expect(page.get_by_role("link", name="Remove the filter Chrome")).to_be_visible()
+        page.get_by_text("Download as CSV").click()
         with page.expect_download() as download:
             page.get_by_role("link", name="Browser", exact=True).click()
         assert "Chrome,2" in download.value.path().read_text(encoding="utf-8")

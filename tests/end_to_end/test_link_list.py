@@ -411,11 +411,11 @@ def test_the_second_click_of_a_double_click_is_ignored_after_the_response(chromi
         open_list(page, system, 1).first.get_by_role("link").first.click()
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
-        page.get_by_text("Other periods").hover()
+        page.get_by_title("Other periods").hover()
         page.mouse.down(click_count=2)
         page.mouse.up(click_count=2)
         expect(page.get_by_role("link", name="Yesterday")).to_be_hidden()
-        page.get_by_text("Other periods").click()
+        page.get_by_title("Other periods").click()
         expect(page.get_by_role("link", name="Yesterday")).to_be_visible()
 
 
@@ -490,7 +490,7 @@ def test_phones_show_less_common_periods_on_request(chromium: Browser, system: S
         page.goto(f"{pages_of(system)}/ui/links/{create_link(system)}")
         year = page.get_by_role("link", name="12 months", exact=True)
         expect(year).to_be_hidden()
-        page.get_by_text("Other periods").click()
+        page.get_by_title("Other periods").click()
         year.click()
         expect(year).to_have_attribute("aria-current", "true")
 

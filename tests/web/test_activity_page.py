@@ -12,7 +12,9 @@ from tests.web.test_people_pages import ANA, sign_in
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
-from urlshortener.principal import ADMIN, Role
+from urlshortener.links.link import Change
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.principal import ADMIN, Principal, Role
 
 
 async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.AsyncClient, people: People) -> None:
@@ -78,6 +80,21 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
     repaired = text_of(await browser.get("/ui/activity?name=admin"))
     assert "Now leads to https://example.com/" in repaired and "Restore https://example.com/" not in repaired
+
+
+async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", url="https://example.com/good")
+    for number in range(16):  # one more than fit on a page
+        change = Change(target=f"https://evil.example/{number}")
+        await links.service.update(Principal("key ci", Role.EDITOR), "cat", change, OwnHosts((), ()))
+    first = await browser.get("/ui/activity?name=ci")
+    assert "Restore https://" not in first.text
+    assert text_of(first).count("The old target may also have been set by key ci.") == 15
+    second = await browser.get(follow(first, "Earlier changes"))
+    assert re.findall(r">Restore (https://[^<]*)", second.text) == ["https://example.com/good"]
 
 
 async def test_editors_can_restore_earlier_targets(browser: httpx.AsyncClient, people: People) -> None:

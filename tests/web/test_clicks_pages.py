@@ -43,7 +43,7 @@ async def campaign(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Cl
 async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx.AsyncClient) -> None:
     page = await campaign.get("/ui/tags/spring%20sale?period=7d")
     assert "2 links" in text_of(page)
-    assert figures(page) == {"Clicks by people": "21", "Previous period": "6", "By bots, not included": "0"}
+    assert figures(page) == {"Clicks by people": "21", "Previous period": "6", "Bots (not included)": "0"}
     links = re.findall(r'href="/ui/links/(\w+)\?period=7d">([^<]*)</a>.*?<td>(\d+)', page.text)
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
@@ -126,7 +126,7 @@ async def test_a_most_clicked_link_without_a_title_is_shown_with_its_target(
 ) -> None:
     await shorten(browser, f"https://example.com/{'long' * 20}?utm_source=mail", code="cat")
     await stats.record([access_event("cat", 1, clock.at)])
-    assert ">cat · example.com/longlonglonglon...</a>" in (await browser.get("/ui/clicks")).text
+    assert f">cat · example.com/{'long' * 8}lon...</a>" in (await browser.get("/ui/clicks")).text
 
 
 async def test_the_period_is_kept_while_tags_are_compared(campaign: httpx.AsyncClient) -> None:
@@ -180,7 +180,7 @@ async def test_the_download_of_tags_marks_incomplete_numbers(
 @pytest.mark.parametrize("query", ["from=2026-03-01&to=2026-03-05", "period=12m"])
 async def test_the_list_of_tags_shows_30_days_instead_of_older_ones(campaign: httpx.AsyncClient, query: str) -> None:
     all_links = await campaign.get(f"/ui/clicks?{query}")
-    tags = await campaign.get(follow(all_links, "Compare tags"))
+    tags = await campaign.get(follow(all_links, "Clicks by tag or campaign"))
     assert "Oct 25 – Nov 23, 2026" in text_of(tags)
 
 

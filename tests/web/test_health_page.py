@@ -7,7 +7,7 @@ import httpx
 from starlette.requests import Request
 
 from tests.web.pages import text_of
-from urlshortener.findings import Finding, error, note, ok
+from urlshortener.findings import MISSING_CLICKS, Finding, error, note, ok
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.health import HealthPage
 from urlshortener.web.dashboard.render import PRINCIPAL
@@ -30,6 +30,18 @@ async def test_admins_see_problems_and_how_to_fix_them(browser: httpx.AsyncClien
 async def test_the_page_says_that_everything_works(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings.append(ok("links", "answers"))
     assert "Everything works." in text_of(await browser.get("/ui/health"))
+
+
+async def test_the_page_begins_with_whether_clicks_are_missing(
+    browser: httpx.AsyncClient, findings: list[Finding]
+) -> None:
+    findings += [ok(MISSING_CLICKS, "none"), error("clock", "wrong")]
+    assert "No clicks are missing. Needs attention" in text_of(await browser.get("/ui/health"))
+
+
+async def test_missing_clicks_are_not_denied(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
+    findings += [ok("links", "answers"), error(MISSING_CLICKS, "7")]
+    assert "No clicks are missing." not in text_of(await browser.get("/ui/health"))
 
 
 async def test_the_checks_run_once_for_all_who_look_at_the_page() -> None:

@@ -22,7 +22,8 @@ async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncCl
     assert "Revoke the key “Newsletter”?" in text_of(await browser.post("/ui/keys", data={"revoke": key}))
     assert "Newsletter" in text_of(await browser.get("/ui/keys"))
     assert (await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"})).status_code == 303
-    assert "Newsletter" not in text_of(await browser.get("/ui/keys"))
+    valid, _, revoked = text_of(await browser.get("/ui/keys")).partition("Recently revoked keys")
+    assert "Newsletter" not in valid and f"Newsletter …{ending} revoked Nov 23, 2026" in revoked
 
 
 async def test_an_invalid_key_shows_the_form_again(browser: httpx.AsyncClient) -> None:

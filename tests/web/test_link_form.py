@@ -139,3 +139,17 @@ async def test_a_link_leads_to_the_links_of_other_channels(browser: httpx.AsyncC
         await shorten(browser, f"https://example.com/{page}?utm_source={code}", code=code)
     url = httpx.URL(follow(await browser.get("/ui/links/poster"), "Search for this URL without its parameters"))
     assert {*await found(browser, **url.params)} == {"poster", "flyer"}
+
+
+async def test_a_similar_link_keeps_the_title_unless_it_names_the_source(browser: httpx.AsyncClient) -> None:
+    for code, title in (("cat", "Spring sale"), ("dog", "Spring (Radio)")):
+        await shorten(browser, "https://example.com/?utm_source=radio", code=code, title=title)
+    assert 'value="Spring sale"' in (await browser.get("/ui?like=cat")).text
+    assert 'value="Spring' not in (await browser.get("/ui?like=dog")).text
+
+
+async def test_other_links_to_a_replaced_page_can_be_found(browser: httpx.AsyncClient) -> None:
+    for code in ("cat", "dog"):
+        await shorten(browser, f"https://example.com/old?utm_source={code}", code=code)
+    saved = await browser.get((await save(browser, "cat", url="https://example.com/new")).headers["Location"])
+    assert await found(browser, **httpx.URL(follow(saved, "Find other links to the old page")).params) == ["dog"]

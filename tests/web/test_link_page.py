@@ -35,7 +35,7 @@ async def test_bots_are_counted_apart(browser: httpx.AsyncClient, stats: SqliteA
     await stats.record([access_event("cat", n, clock.at, user_agent=agent) for n, agent in enumerate(agents)])
     for period in ("today", "week", "7d"):
         shown = figures(await browser.get("/ui/links/cat", params={"period": period}))
-        assert (shown["Clicks by people"], shown["By bots, not included"]) == ("1", "2")
+        assert (shown["Clicks by people"], shown["Bots (not included)"]) == ("1", "2")
     assert "Total clicks 1 " in text_of(await browser.get("/ui"))
 
 

@@ -119,6 +119,14 @@ class ApiKeys:
         statement = statement.order_by(api_keys.c.created_at.desc())
         return await self._database.read(lambda connection: _read_keys(connection, statement))
 
+    async def list_revoked(self, principal: Principal, limit: int) -> Sequence[ApiKey]:
+        """Return the revoked keys of the principal's space, the last revoked first. Raises Forbidden."""
+        principal.require(Role.ADMIN)
+        is_listed = api_keys.c.revoked_at.is_not(None), api_keys.c.space == principal.space
+        statement = select(*columns_of(ApiKey, api_keys)).where(*is_listed)
+        statement = statement.order_by(api_keys.c.revoked_at.desc()).limit(limit)
+        return await self._database.read(lambda connection: _read_keys(connection, statement))
+
     async def change_role(self, principal: Principal, id_: UUID, role: Role) -> ApiKey | None:
         """Change the role of a key in the principal's space. The change takes effect within a second.
 

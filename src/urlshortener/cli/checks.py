@@ -10,7 +10,7 @@ from urlshortener.analytics.repository import Gap
 from urlshortener.bootstrap import backends, move
 from urlshortener.cli.reconcile import find_gaps
 from urlshortener.events.spool import diagnostics as spool_diagnostics
-from urlshortener.findings import Finding, error, format_size, note, ok
+from urlshortener.findings import MISSING_CLICKS, Finding, error, format_size, note, ok
 from urlshortener.messages import Message, plural
 from urlshortener.settings import Settings, find_misspelled
 
@@ -320,7 +320,7 @@ async def check_reconciliation(settings: Settings) -> list[Finding]:
 
 def describe_gaps(gaps: Sequence[Gap]) -> list[Finding]:
     """Report how many accesses were recorded but not counted."""
-    subject = Message("missing clicks")
+    subject = MISSING_CLICKS
     missing = sum(gap.missing for gap in gaps)
     if not missing:
         return [ok(subject, Message("none (every click that was recorded more than a minute ago is counted)"))]

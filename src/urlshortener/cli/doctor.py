@@ -18,13 +18,12 @@ from urlshortener.bootstrap import folder_checks
 from urlshortener.cli import checks, machine_checks, public_url_check
 from urlshortener.cli.explain_count import explain_count
 from urlshortener.errors import ConfigError, Unavailable
-from urlshortener.findings import Finding, Level, error
+from urlshortener.findings import MISSING_CLICKS, Finding, Level, error
 from urlshortener.messages import Message
 from urlshortener.settings import Settings
 
 _MAX_SECONDS = 15.0
 _MAX_SECONDS_ON_PAGE = 5.0
-_MISSING_CLICKS = Message("missing clicks")
 
 Check = Callable[[Settings], Awaitable[list[Finding]]]
 
@@ -38,7 +37,7 @@ _CHECKS: Mapping[str, Check] = {
     Message("events"): checks.check_events,
     Message("spool"): checks.check_spool,
     Message("counts"): checks.check_analytics,
-    _MISSING_CLICKS: checks.check_reconciliation,
+    MISSING_CLICKS: checks.check_reconciliation,
 }
 
 
@@ -69,12 +68,12 @@ async def examine_running(settings: Settings, command: str, analytics: Analytics
         return checks.describe_gaps(await analytics.find_gaps())
 
     selected = {**_CHECKS}
-    del selected[_MISSING_CLICKS]
+    del selected[MISSING_CLICKS]
     if command == "analytics":
         del selected["spool"]  # only machines with shortener-service have a spool
     return [
         *await _in_thread(_run_checks(selected, settings, _MAX_SECONDS_ON_PAGE)),
-        *await _run_checks({_MISSING_CLICKS: check_reconciliation}, settings, _MAX_SECONDS_ON_PAGE),
+        *await _run_checks({MISSING_CLICKS: check_reconciliation}, settings, _MAX_SECONDS_ON_PAGE),
     ]
 
 

@@ -1,15 +1,19 @@
 """The page "Activity": shows admins which links a person or an API key has created or changed."""
 
 import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
+from itertools import pairwise
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKeys
 from urlshortener.accounts.people import People
+from urlshortener.errors import NotFound
 from urlshortener.link_key import is_link_key
-from urlshortener.links.history import ChangeCursor
+from urlshortener.links.history import ActivityEntry, ChangeCursor
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
@@ -19,6 +23,7 @@ from urlshortener.web.dashboard.render import reader_zone, render
 _CHANGES_ON_A_PAGE = 15
 _MAX_RECENT_LINKS = 5
 _MAX_NAME_LENGTH = 320
+_MAX_SEARCHED_CHANGES = 100  # of each link
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 
 
@@ -54,11 +59,29 @@ class ActivityPage:
             created=created,
             entries=entries,
             targets={link.code: link.target for link in links},
+            safe_versions=await self._find_safe_versions(principal, name, entries),
             is_first_page=before is None,
             next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,
             describe=describe,
             zone=reader_zone(request),
         )
+
+    async def _find_safe_versions(
+        self, principal: Principal, name: str, entries: Sequence[ActivityEntry]
+    ) -> Mapping[str, Sequence[int]]:
+        """Return, by code, the versions of the changes whose old target was not set by a change of this name.
+
+        If the account was misused, restoring another old target could bring back the attacker's URL.
+        """
+        versions = {}
+        for code in {entry.code for entry in entries if "target" in entry.change.fields}:
+            with suppress(NotFound):  # the link has been erased meanwhile
+                history = await self._links.history(principal, code, _MAX_SEARCHED_CHANGES)
+                changes = [change for change in history.changes if "target" in change.fields]
+                versions[code] = [new.version for new, old in pairwise(changes) if old.changed_by != name]
+                if changes and history.next is None:  # the oldest change replaced the first target
+                    versions[code].append(changes[-1].version)
+        return versions
 
 
 def _format_cursor(cursor: ChangeCursor) -> str:

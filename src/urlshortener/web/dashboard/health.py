@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.findings import Finding, Level
+from urlshortener.findings import MISSING_CLICKS, Finding, Level
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.render import render
 
@@ -29,6 +29,7 @@ class HealthPage:
         return await render(
             "health.html",
             findings={level.name: [f for f in findings if f.level is level] for level in Level},
+            are_all_counted=any(f.subject == MISSING_CLICKS and f.level is Level.OK for f in findings),
             command=shlex.join([sys.executable, "-m", "urlshortener"]),
         )
 

@@ -19,6 +19,7 @@ from urlshortener.web.dashboard.link_form import error_messages, read_end
 from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
+_MAX_REVOKED_KEYS = 20
 _ROLES = {
     Role.EDITOR: Message("Create, change and delete links"),
     Role.VIEWER: Message("Only read"),
@@ -78,6 +79,7 @@ class KeyPages:
             secret=secret,
             revoked=request.query_params.get("revoked", ""),
             keys=await self._keys.list(principal),
+            revoked_keys=await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS),
             roles=_ROLES,
             origin=self._public_url.of(request.scope),
             example=example,

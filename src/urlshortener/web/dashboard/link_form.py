@@ -72,15 +72,17 @@ def target_of(form: Mapping[str, str]) -> str:
 def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]:
     """The fields of the form for a new link with the same target, campaign parameters, title, tags and last day.
 
-    The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters.
+    The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters. A
+    title that names the source is left out, because the new link usually has another one.
     """
     url, parameters = split_parameters(link.target)
     campaign, source = _as_tag(parameters.get("utm_campaign", "")), _as_tag(parameters.get("utm_source", ""))
+    title = " ".join((link.title or "").splitlines())
     end = link.expires_at if link.expires_at and link.expires_at > now else None
     return {
         "url": url,
         "expires_at": _time_fields("expires_at", end, zone)["expires_at"],
-        "title": " ".join((link.title or "").splitlines()),
+        "title": "" if source and source in title.lower() else title,
         "tags": ", ".join(tag for tag in link.tags if tag not in (campaign, source)),
         "campaign_tag": "on" if not campaign or campaign in link.tags else "",
         "source_tag": "on" if source in link.tags else "",
