@@ -23,7 +23,7 @@ from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.links import sql_tags
-from urlshortener.web.dashboard import clicks, clicks_by_link, group_pages
+from urlshortener.web.dashboard import clicks, clicks_by_link, clicks_view, group_pages
 
 REFRESH = {"HX-Request": "true"}
 
@@ -237,10 +237,10 @@ async def test_calendar_periods_are_offered_as_dates(campaign: httpx.AsyncClient
 
 def test_calendar_periods_cross_the_new_year_and_leave_out_deleted_days() -> None:
     today = date(2027, 1, 3)  # a Sunday
-    periods = clicks.calendar_periods(date(2026, 12, 1), today)
+    periods = clicks_view.calendar_periods(date(2026, 12, 1), today)
     assert periods["Last week"] == (date(2026, 12, 21), date(2026, 12, 27))
     assert periods["Last month"] == (date(2026, 12, 1), date(2026, 12, 31))
-    assert list(clicks.calendar_periods(date(2027, 1, 1), today)) == ["This month", "Yesterday"]
+    assert list(clicks_view.calendar_periods(date(2027, 1, 1), today)) == ["This month", "Yesterday"]
 
 
 async def test_links_and_clicks_can_be_exported_from_the_import_page(campaign: httpx.AsyncClient) -> None:

@@ -90,6 +90,11 @@ def translate(text: str, /, **values: object) -> str:
     return fill(_template_of(text), _localise({**text.values, **values})) if isinstance(text, Message) else text
 
 
+def translate_to_html(message: Message) -> Markup:
+    """Translate a Message, and escape it. Values that are Markup are inserted unchanged."""
+    return _as_html(_template_of(message), message.values)
+
+
 def format_number(number: int) -> str:
     """Format a whole number. This is faster than Babel's `format_decimal`, and pages contain hundreds of numbers."""
     return f"{number:,}".replace(",", _thousands_separator(_LANGUAGE.get()))

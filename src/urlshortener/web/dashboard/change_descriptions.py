@@ -5,13 +5,16 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, tzinfo
 from typing import Any
 
+from markupsafe import Markup
+
 from urlshortener.links.history import LinkChange
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.clicks import Clicks
 from urlshortener.web.dashboard.link_form import FORWARD_QUERY_LABELS
-from urlshortener.web.translation import local_end, local_time, translate
+from urlshortener.web.translation import local_end, local_time, translate, translate_to_html
 
 _MAX_LENGTH = 200  # of a value
+_URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own, so that two URLs are easy to compare
 _NAMES = {
     # Translators: this and the following names are the object in "changed %(field)s from ..."
     "target": Message("the target"),
@@ -29,8 +32,8 @@ _SWITCHES = {
 }
 
 
-def describe(change: LinkChange, zone: tzinfo, max_text_length: int = _MAX_LENGTH) -> str:
-    """Return what somebody did, for example `changed the title from “Shoes” to “Boots”`.
+def describe(change: LinkChange, zone: tzinfo, max_text_length: int = _MAX_LENGTH) -> Markup:
+    """Return what somebody did as HTML, for example `changed the title from “Shoes” to “Boots”`.
 
     `max_text_length` limits each value, except URLs.
     """
@@ -38,10 +41,10 @@ def describe(change: LinkChange, zone: tzinfo, max_text_length: int = _MAX_LENGT
         _describe_field(name, before, after, zone, max_text_length) for name, (before, after) in change.fields.items()
     )
     # Translators: separates the changes that somebody made at the same time
-    return translate(Message("; ")).join(map(translate, parts))
+    return translate_to_html(Message("; ")).join(map(translate_to_html, parts))
 
 
-def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_length: int) -> str:
+def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_length: int) -> Message:
     if name == "deleted_at":
         return Message("deleted the link") if after else Message("restored the link")
     if name in _SWITCHES:
@@ -66,7 +69,7 @@ def _format(name: str, value: Any, zone: tzinfo, max_text_length: int) -> str:
         value = translate(FORWARD_QUERY_LABELS[value])
     text = ", ".join(value) if name == "tags" else str(value)
     if name in ("target", "expired_url"):
-        return _truncate(text, _MAX_LENGTH)
+        return _URL.format(_truncate(text, _MAX_LENGTH))
     return Message("“%(text)s”", text=_truncate(text, max_text_length))
 
 

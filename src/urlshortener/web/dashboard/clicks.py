@@ -5,13 +5,12 @@ Days begin at midnight in the time zone of the service, so that all numbers on t
 
 import asyncio
 import dataclasses
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
-from starlette.datastructures import QueryParams
 from starlette.responses import Response
 
 from urlshortener.analytics.day_record import ALL_LINKS
@@ -26,11 +25,11 @@ from urlshortener.errors import InvalidParameter, NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import chart
+from urlshortener.web.dashboard.clicks_view import PERIODS, View, days_of
 from urlshortener.web.translation import DAY_AND_MONTH, country_name, format_range, local_time
 
 _DAY = timedelta(days=1)
 _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
-_MAX_VALUE_LENGTH = 64
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 _MAX_POINTS = 100
 _MAX_SECONDS = 3.0  # after this time, the page is shown without numbers, and loads them later
@@ -40,98 +39,6 @@ _TOO_OLD = Message("Clicks from this period can no longer be filtered. Choose la
 _DAY_AND_YEAR_PATTERN = Message("MMM d, yyyy")
 # Translators: a date pattern
 _MONTH_PATTERN = Message("MMM yyyy")
-
-PERIODS = {
-    "today": Message("Today"),
-    "week": Message("This week"),
-    "7d": Message("7 days"),
-    "30d": Message("30 days"),
-    "12m": Message("12 months"),
-}
-
-
-def _days_of(name: str, today: date) -> tuple[date, int]:
-    """Return the first day of a period that ends today, and how many days earlier the previous period begins."""
-    if name == "week":
-        return today - today.weekday() * _DAY, 7
-    if name == "12m":  # whole months, because breakdowns are merged into months
-        first_of_next_year = (today.replace(day=1) + 31 * _DAY).replace(day=1)
-        return first_of_next_year.replace(year=first_of_next_year.year - 1), 365
-    days = {"today": 1, "7d": 7, "30d": 30}[name]
-    return today - (days - 1) * _DAY, days
-
-
-def calendar_periods(oldest: date, today: date) -> Mapping[str, tuple[date, date]]:
-    """Return the first and the last day of common reporting periods, by label, the most common first.
-
-    None of them begins before `oldest`.
-    """
-    monday, first_of_month = today - today.weekday() * _DAY, today.replace(day=1)
-    periods = {
-        Message("Last week"): (monday - 7 * _DAY, monday - _DAY),
-        Message("This month"): (first_of_month, today),
-        Message("Last month"): ((first_of_month - _DAY).replace(day=1), first_of_month - _DAY),
-        Message("Yesterday"): (today - _DAY, today - _DAY),
-    }
-    return {label: days for label, days in periods.items() if days[0] >= oldest}
-
-
-@dataclass(frozen=True, slots=True)
-class View:
-    """What a page shows. It is encoded in the URL, so that a view can be shared."""
-
-    path: str  # of the page
-    period: str  # a key of PERIODS; empty if `dates` is set
-    dates: tuple[date, date] | None = None  # the first and the last day
-    value: tuple[str, str] | None = None  # a dimension and a value: show only clicks with this value
-    is_explained: bool = False
-    start: str = ""  # the name at which the list of tags begins
-    is_sorted: bool = False  # whether the list of tags is sorted by clicks
-
-    @classmethod
-    def read(
-        cls, path: str, query: QueryParams, default_period: str, periods: Collection[str] = tuple(PERIODS)
-    ) -> "View":
-        """Read the query of a request. Unknown values are ignored."""
-        period = query.get("period", "")
-        dates = _read_dates(query)
-        values = ((name, query[name][:_MAX_VALUE_LENGTH]) for name in DIMENSIONS if query.get(name))
-        return cls(
-            path,
-            "" if dates else period if period in periods else default_period,
-            dates,
-            next(values, None),
-            "why" in query,
-        )
-
-    def url(self, **changes: object) -> str:
-        """The URL of this view with some changes."""
-        view = dataclasses.replace(self, **changes)  # type: ignore[arg-type]
-        query = view.period_parameters
-        if view.value is not None:
-            query[view.value[0]] = view.value[1]
-        if view.is_explained:
-            query["why"] = "1"
-        if view.start:
-            query["start"] = view.start
-        if view.is_sorted:
-            query["sort"] = "clicks"
-        return f"{view.path}?{urlencode(query)}" if query else view.path
-
-    @property
-    def period_parameters(self) -> dict[str, object]:
-        """The query parameters for the period. There are none if it has not been chosen."""
-        if self.dates is not None:
-            return {"from": self.dates[0], "to": self.dates[1]}
-        return {"period": self.period} if self.period else {}
-
-
-def _read_dates(query: QueryParams) -> tuple[date, date] | None:
-    try:
-        first, last = date.fromisoformat(query["from"]), date.fromisoformat(query["to"])
-    except (KeyError, ValueError):
-        return None
-    return min(first, last), max(first, last)
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,7 +158,7 @@ class ClicksReader:
     def group_periods(self) -> Mapping[str, str]:
         """Return the periods for a LinkGroup, the longest last. Their days must not have been merged into months."""
         first, today = self.available_days(is_group=True)
-        return {name: label for name, label in PERIODS.items() if name != "12m" and _days_of(name, today)[0] >= first}
+        return {name: label for name, label in PERIODS.items() if name != "12m" and days_of(name, today)[0] >= first}
 
     async def read(self, view: View, subject: str | LinkGroup) -> Clicks | None:
         """Return the clicks of an existing link, of a group or of ALL_LINKS. Return None while they cannot be read.
@@ -332,7 +239,7 @@ class ClicksReader:
     def periods(self, view: View, *, is_group: bool) -> tuple[Period, Period | None]:
         """Return the period of a view, and the one to compare it with. Raises InvalidParameter like `read`."""
         if view.dates is None:
-            start, days = _days_of(view.period, self._analytics.today)
+            start, days = days_of(view.period, self._analytics.today)
             period = self._analytics.period(start)
         else:
             first, last = view.dates

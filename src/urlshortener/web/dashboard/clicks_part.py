@@ -8,7 +8,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.links.link import Link
-from urlshortener.web.dashboard.clicks import Clicks, View
+from urlshortener.web.dashboard.clicks import Clicks
+from urlshortener.web.dashboard.clicks_view import View
 from urlshortener.web.dashboard.render import html_response, render_text
 from urlshortener.web.dashboard.utm_parameters import clicks_by_source
 

@@ -21,17 +21,10 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import ALL_CLICKS, TAGS
-from urlshortener.web.dashboard.clicks import (
-    PERIODS,
-    Clicks,
-    ClicksReader,
-    View,
-    csv_download,
-    format_period,
-    time_limit,
-)
+from urlshortener.web.dashboard.clicks import Clicks, ClicksReader, csv_download, format_period, time_limit
 from urlshortener.web.dashboard.clicks_by_link import clicks_by_link
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
+from urlshortener.web.dashboard.clicks_view import PERIODS, View
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 

@@ -57,11 +57,6 @@ def readable_url(url: str) -> str:
     return _ENCODED_CHARACTER.sub(_decode_character, url)
 
 
-def split_at_urls(text: str) -> Sequence[str]:
-    """Split a text so that every second part is a URL."""
-    return re.split(r"(?<![“„「])(https?://[!-~…]+)", text)
-
-
 def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[str]]:
     """Shorten a target for a list. If its query has only UTM parameters, remove it and return their values too.
 

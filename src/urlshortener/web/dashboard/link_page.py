@@ -21,8 +21,9 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.change_descriptions import describe, find_target_changes
-from urlshortener.web.dashboard.clicks import PERIODS, ClicksReader, View
+from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
+from urlshortener.web.dashboard.clicks_view import PERIODS, View
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_form import (
     FORWARD_QUERY_LABELS,

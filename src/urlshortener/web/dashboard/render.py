@@ -27,14 +27,13 @@ from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
 from urlshortener.web.dashboard import HOME, IMPORT_RESULT, QR_CODES, TAGS
-from urlshortener.web.dashboard.clicks import calendar_periods
+from urlshortener.web.dashboard.clicks_view import calendar_periods
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
     ROLE_NAMES,
     country_flag,
     readable_url,
     short_target,
-    split_at_urls,
     value_name,
 )
 from urlshortener.web.dashboard.utm_parameters import parameters_of
@@ -222,7 +221,6 @@ _TEMPLATES.globals |= {
     "readable_url": readable_url,
     "parameters_of": parameters_of,
     "short_target": short_target,
-    "split_at_urls": split_at_urls,
     "is_loopback": is_loopback,
     "max_group_links": MAX_LINKS,
     "max_ranked_links": MAX_RANKED_LINKS,

@@ -1,0 +1,107 @@
+"""Describes which clicks a page shows: their period and their filter."""
+
+import dataclasses
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from datetime import date, timedelta
+from urllib.parse import urlencode
+
+from starlette.datastructures import QueryParams
+
+from urlshortener.analytics.dimensions import DIMENSIONS
+from urlshortener.messages import Message
+
+_DAY = timedelta(days=1)
+_MAX_VALUE_LENGTH = 64
+
+PERIODS = {
+    "today": Message("Today"),
+    "week": Message("This week"),
+    "7d": Message("7 days"),
+    "30d": Message("30 days"),
+    "12m": Message("12 months"),
+}
+
+
+def days_of(name: str, today: date) -> tuple[date, int]:
+    """Return the first day of a period that ends today, and how many days earlier the previous period begins."""
+    if name == "week":
+        return today - today.weekday() * _DAY, 7
+    if name == "12m":  # whole months, because breakdowns are merged into months
+        first_of_next_year = (today.replace(day=1) + 31 * _DAY).replace(day=1)
+        return first_of_next_year.replace(year=first_of_next_year.year - 1), 365
+    days = {"today": 1, "7d": 7, "30d": 30}[name]
+    return today - (days - 1) * _DAY, days
+
+
+def calendar_periods(oldest: date, today: date) -> Mapping[str, tuple[date, date]]:
+    """Return the first and the last day of common reporting periods, by label.
+
+    None of them begins before `oldest`.
+    """
+    monday, first_of_month = today - today.weekday() * _DAY, today.replace(day=1)
+    periods = {
+        Message("Last week"): (monday - 7 * _DAY, monday - _DAY),
+        Message("This month"): (first_of_month, today),
+        Message("Last month"): ((first_of_month - _DAY).replace(day=1), first_of_month - _DAY),
+        Message("Yesterday"): (today - _DAY, today - _DAY),
+    }
+    return {label: days for label, days in periods.items() if days[0] >= oldest}
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """What a page shows. It is encoded in the URL, so that a view can be shared."""
+
+    path: str  # of the page
+    period: str  # a key of PERIODS; empty if `dates` is set
+    dates: tuple[date, date] | None = None  # the first and the last day
+    value: tuple[str, str] | None = None  # a dimension and a value: show only clicks with this value
+    is_explained: bool = False
+    start: str = ""  # the name at which the list of tags begins
+    is_sorted: bool = False  # whether the list of tags is sorted by clicks
+
+    @classmethod
+    def read(
+        cls, path: str, query: QueryParams, default_period: str, periods: Collection[str] = tuple(PERIODS)
+    ) -> "View":
+        """Read the query of a request. Unknown values are ignored."""
+        period = query.get("period", "")
+        dates = _read_dates(query)
+        values = ((name, query[name][:_MAX_VALUE_LENGTH]) for name in DIMENSIONS if query.get(name))
+        return cls(
+            path,
+            "" if dates else period if period in periods else default_period,
+            dates,
+            next(values, None),
+            "why" in query,
+        )
+
+    def url(self, **changes: object) -> str:
+        """The URL of this view with some changes."""
+        view = dataclasses.replace(self, **changes)  # type: ignore[arg-type]
+        query = view.period_parameters
+        if view.value is not None:
+            query[view.value[0]] = view.value[1]
+        if view.is_explained:
+            query["why"] = "1"
+        if view.start:
+            query["start"] = view.start
+        if view.is_sorted:
+            query["sort"] = "clicks"
+        return f"{view.path}?{urlencode(query)}" if query else view.path
+
+    @property
+    def period_parameters(self) -> dict[str, object]:
+        """The query parameters for the period. There are none if it has not been chosen."""
+        if self.dates is not None:
+            return {"from": self.dates[0], "to": self.dates[1]}
+        return {"period": self.period} if self.period else {}
+
+
+def _read_dates(query: QueryParams) -> tuple[date, date] | None:
+    try:
+        first, last = date.fromisoformat(query["from"]), date.fromisoformat(query["to"])
+    except (KeyError, ValueError):
+        return None
+    return min(first, last), max(first, last)
