@@ -151,7 +151,7 @@ def test_a_tag_that_looks_like_a_relative_path_has_a_page(chromium: Browser, sys
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?tag={tag}")
         page.get_by_role("link", name="Clicks on links with this tag").click()
-        expect(page.get_by_role("heading", level=1)).to_have_text(f"Clicks on links with the tag “{tag}”")
+        expect(page.get_by_role("heading", level=1)).to_have_text(f"Tag “{tag}”")
 
 
 def test_numbers_stay_while_a_screen_reader_is_in_them(chromium: Browser, system: System) -> None:
@@ -188,7 +188,7 @@ def test_a_person_follows_a_campaign_without_javascript(chromium: Browser, syste
         sign_in(page, system)
         page.get_by_role("link", name="town fair").first.click()
         page.get_by_role("link", name="Clicks on links with this tag").click()
-        expect(page.get_by_role("heading", level=1)).to_have_text("Clicks on links with the tag “town fair”")
+        expect(page.get_by_role("heading", level=1)).to_have_text("Tag “town fair”")
         open_clicks(page, system, "/ui/tags/town%20fair?period=today", 1)
         page.get_by_role("table", name="Most clicked links").get_by_role("link", name="Poster").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Poster")
@@ -207,7 +207,7 @@ def test_the_links_of_a_campaign_are_created_and_found_on_a_phone(chromium: Brow
         expect(page.get_by_label("New link")).to_contain_text("/sale?utm_source=poster&utm_campaign=Best%20seller")
         page.get_by_role("link", name="Tags", exact=True).click()
         page.get_by_role("row", name="best seller 2 0").get_by_role("link", name="best seller").click()
-        expect(page.get_by_role("heading", level=1)).to_have_text("Clicks on links with the tag “best seller”")
+        expect(page.get_by_role("heading", level=1)).to_have_text("Tag “best seller”")
         page.get_by_text("Rename or delete this tag").click()
         page.get_by_label("Name of the tag").fill("bargain")
         page.keyboard.press("Enter")

@@ -257,6 +257,21 @@ async def test_a_session_can_be_ended_from_another_browser(browser: httpx.AsyncC
     assert (await browser.get("/ui")).status_code == 303
 
 
+async def test_people_end_only_their_own_other_sessions(
+    visitor: httpx.AsyncClient, people: People, sessions: Sessions
+) -> None:
+    of_admin = await sessions.start(None)
+    await sign_in(visitor, people, Role.VIEWER)
+    assert "End all other sessions" not in (await visitor.get("/ui/account")).text
+    [earlier] = visitor.cookies.values()
+    await visitor.post("/ui/sign-in", data={"email": ANA, "password": PASSWORD})
+    assert "End all other sessions" in (await visitor.get("/ui/account")).text
+    await visitor.post("/ui/account", data={"end_others": "yes"})
+    assert await sessions.find(earlier) is None
+    assert await sessions.find(of_admin) == ADMIN
+    assert (await visitor.get("/ui")).status_code == 200
+
+
 async def test_people_change_their_password(visitor: httpx.AsyncClient, people: People) -> None:
     await sign_in(visitor, people, Role.VIEWER)
     wrong = await visitor.post("/ui/account", data={"current": "a wrong guess", "password": "battery staple"})

@@ -144,6 +144,11 @@ class Sessions:
         if found:
             await self._write(delete(sessions).where(sessions.c.digest == bytes.fromhex(found[0].id)))
 
+    async def end_others(self, principal: Principal, token: str) -> None:
+        """End all of the principal's sessions, except the one with this token."""
+        is_other = sessions.c.digest.not_in((self._digest(token), digest_of(token)))
+        await self._write(delete(sessions).where(_belongs_to(principal), *_is_valid(self._now()), is_other))
+
     def _digest(self, token: str) -> bytes:
         """Hash the token of a session or sign-in link that belongs to the holder of ADMIN_TOKEN."""
         return hmac.digest(self._api_key, token.encode("utf-8", "surrogatepass"), "sha256")

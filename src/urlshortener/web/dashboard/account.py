@@ -32,10 +32,13 @@ class AccountPage:
         return await self._page(request, principal)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """End a session, or change the password."""
+        """End sessions, or change the password."""
         form = await read_form(request)
         if "end" in form:
             await self._sessions.end_listed(principal, form["end"])
+            return redirect(ACCOUNT)
+        if "end_others" in form:
+            await self._sessions.end_others(principal, self._sign_in.token(request))
             return redirect(ACCOUNT)
         try:
             await self._change_password(request, principal, form)
