@@ -220,6 +220,8 @@ def _pages(count: int) -> Mapping[str, str]:
         "two characters, 4,800 matches": "/ui?q=as",
         "two characters, 60,000 matches, all old": "/ui?q=im",
         "a word that every link has, and two characters without a match": "/ui?q=newsletter+zz",
+        "two short words, 27,000 matches each and 450 together": "/ui?q=7a+3c",
+        "a common word and a common short word that no link has both": "/ui?q=unused+im",
         "two characters that every link has, most clicks": "/ui?q=ex&sort=clicks",
         "two words that no link has both": "/ui?q=newsletter+giraffe",
         "two words, 60,000 matches, all old": "/ui?q=newsletter+imported",

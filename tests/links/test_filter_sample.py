@@ -7,7 +7,7 @@ import pytest
 
 from tests.links.stores import NOW, draft, later, migrated_database, opened
 from urlshortener.links import filter_sample
-from urlshortener.links.filter_sample import FilterSample, SampledLinks
+from urlshortener.links.filter_sample import FilterSample, SampledLink, SampledLinks, texts_to_expand
 from urlshortener.links.link import Change
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
@@ -40,6 +40,27 @@ def test_a_term_is_checked_if_most_links_have_it_or_the_rest_of_the_filter_selec
 ) -> None:
     sample = FilterSample(cast(Any, None), 0.0, rest, {"text": 0.01, "tag": 0.3, "domain": 0.9})
     assert sample.terms_to_check == checked
+
+
+@pytest.mark.parametrize(
+    ("text", "expanded"),
+    [
+        ("in", ["in"]),
+        ("in to", ["to", "in"]),
+        ("common q4", ["q4"]),
+        ("in to 福袋", ["福袋", "to"]),
+        ("rare in", []),
+        ("q4 in", ["q4"]),
+        ("co", []),
+    ],
+)
+def test_short_words_are_looked_up_unless_they_are_far_more_common_than_the_other_terms(
+    text: str, expanded: list[str]
+) -> None:
+    links_with = {"common": 200, "in": 80, "to": 70, "福袋": 40, "q4": 2, "rare": 1}
+    texts = (" ".join(word for word in links_with if number < links_with[word]) for number in range(200))
+    conditions = FilterConditions(cast(Any, None), LinkFilter(text, by_words=True), NOW)
+    assert texts_to_expand(conditions, [SampledLink(each, NOW, True) for each in texts]) == expanded
 
 
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])

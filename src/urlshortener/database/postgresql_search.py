@@ -42,7 +42,14 @@ from urlshortener.database.schema import (
     searched_text,
     without_index,
 )
-from urlshortener.database.search import TRIGRAM_LENGTH, Expansions, Fetch, SearchScope, has_only_ascii_case
+from urlshortener.database.search import (
+    TRIGRAM_LENGTH,
+    Expansions,
+    Fetch,
+    SearchScope,
+    has_only_ascii_case,
+    is_in_many_trigrams,
+)
 
 _TAGS = table("links_search_tags", column("tag"), column("created_at", UtcTime()), column("link"))  # migration 0023
 _KEYS = ARRAY(BigInteger)
@@ -72,8 +79,8 @@ class PostgresqlSearch:
         return without_index(contains)
 
     async def expand(self, text: str, fetch: Fetch) -> Sequence[str] | None:
-        """The lookup itself lists the trigrams. For one ASCII character, there are up to 2,500."""
-        return None if len(text) == 1 and text.isascii() else [text]
+        """Return the text unchanged, because the lookup itself lists its trigrams. None if there are too many."""
+        return None if is_in_many_trigrams(text) else [text]
 
     def look_up_texts(
         self, alternatives: Sequence[Sequence[str]], scope: SearchScope, expansions: Expansions
@@ -117,7 +124,7 @@ def _lookups(text: str) -> Sequence[ColumnElement[bool]]:
         return [trigrams.contains(func.links_search_trigrams(text))]
     ending = func.right(func.lower(text), 2)  # in some locales, the lower case of İ has two characters
     has_other_ending = func.links_search_other_endings(SEARCHED_TEXT, type_=ARRAY(Text)).contains(array([ending]))
-    if not text.isascii() and has_only_ascii_case(text):  # no usual trigram ends with such a text
+    if not all(letter.lower()[0].isascii() for letter in text):  # no usual trigram ends with such a text
         return [has_other_ending]
     # Without the subquery, the planner would expect that every link has one of so many keys.
     return [trigrams.overlap(select(func.links_search_usual_trigrams(ending)).scalar_subquery()), has_other_ending]

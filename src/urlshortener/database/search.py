@@ -74,6 +74,11 @@ class LinkSearch(Hashable, Protocol):
         ...
 
 
+def is_in_many_trigrams(text: str) -> bool:
+    """Whether a text is a single ASCII character. Thousands of trigrams may contain it, which makes a lookup slow."""
+    return len(text) == 1 and text.isascii()
+
+
 def has_only_ascii_case(text: str) -> bool:
     """Whether only ASCII letters in a text have an upper and a lower case. This is also true for Japanese."""
     return all(character.isascii() or character.lower() == character.upper() for character in text)

@@ -34,7 +34,7 @@ WITH RECURSIVE found(term) AS (
 SELECT term FROM found WHERE term IS NOT NULL LIMIT :limit
 """)
 _MAX_TRIGRAMS = 100  # each one in a query makes it slower
-_LAST_ENDING = 2 * chr(sys.maxunicode)
+_MAX_SUFFIX = 2 * chr(sys.maxunicode)
 _NO_MATCH = '""'  # an empty phrase
 
 _ROW: ColumnElement[int] = literal_column("links.rowid")
@@ -60,7 +60,7 @@ class SqliteSearch:
     async def expand(self, text: str, fetch: Fetch) -> Sequence[str] | None:
         trigrams = []
         for form in _indexed_forms(text):
-            statement = _TRIGRAMS_BETWEEN.bindparams(first=form, last=form + _LAST_ENDING, limit=_MAX_TRIGRAMS + 1)
+            statement = _TRIGRAMS_BETWEEN.bindparams(first=form, last=form + _MAX_SUFFIX, limit=_MAX_TRIGRAMS + 1)
             trigrams += [row[0] for row in await fetch(statement)]
         return trigrams if len(trigrams) <= _MAX_TRIGRAMS else None
 
@@ -89,7 +89,7 @@ def _indexed_forms(text: str) -> set[str]:
 
 
 def _with_prefix(prefix: str) -> Select[tuple[int]]:
-    return select(_TRIGRAMS.c.doc).where(_TRIGRAMS.c.term.between(prefix, prefix + _LAST_ENDING))
+    return select(_TRIGRAMS.c.doc).where(_TRIGRAMS.c.term.between(prefix, prefix + _MAX_SUFFIX))
 
 
 def _query_for(texts: Sequence[str], expansions: Expansions) -> str:

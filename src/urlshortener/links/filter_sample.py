@@ -10,9 +10,9 @@ from functools import partial
 from typing import NamedTuple
 
 from urlshortener.database.base import Database, fetch_all
-from urlshortener.database.search import TRIGRAM_LENGTH
+from urlshortener.database.search import TRIGRAM_LENGTH, is_in_many_trigrams
 from urlshortener.links.selection import LinkFilter
-from urlshortener.links.sql_selection import MAX_LOOKED_UP_WORDS, FilterConditions, Spelling, Term
+from urlshortener.links.sql_selection import FilterConditions, Spelling, Term
 from urlshortener.links.text_sample import TextSample
 
 SAMPLE_SIZE = 200
@@ -20,6 +20,8 @@ _LIFETIME = timedelta(minutes=1)
 _MAX_SAMPLES = 8
 RARE = 0.02  # reading up to this share of all links is fast
 _MIN_SHARE_FOR_SCAN = 0.6  # if this share of links has a term, checking every link is faster than a lookup
+_MAX_EXPANDED_WORDS = 2  # each further word would multiply the number of lookups in PostgreSQL
+_LOOKUPS_PER_CHECK = 5  # checking one link takes at least as long as reading this many entries of the search index
 _MAX_MISSING = 5  # if the newest links in the sample lack more matches than this, it is probably not by chance
 _RECENT = 10  # the tenth newest link in the sample marks the start of the recent links
 
@@ -81,8 +83,7 @@ class FilterSample:
         for word_spellings in conditions.short_words.values():
             matching = _with_term(matching, "text", word_spellings)
         for word, share in _short_word_shares(conditions, sampled).items():
-            is_in_many_trigrams = len(word) == 1 and word.isascii()  # this makes each match much slower to find
-            if share < min(term_shares.values()) and (share < RARE or not is_in_many_trigrams):
+            if share < min(term_shares.values()) and (share < RARE or not is_in_many_trigrams(word)):
                 conditions = replace(conditions, short_word=word)
                 term_shares["text"] = share
         until, matches = conditions.until, set(matching)
@@ -132,10 +133,20 @@ class FilterSample:
 
 
 def texts_to_expand(conditions: FilterConditions, sampled: Sequence[SampledLink]) -> Sequence[str]:
-    """Return the spellings of the rarest short words, except those that are long enough for a trigram."""
-    shares = _short_word_shares(conditions, sampled)
-    words = sorted(shares, key=shares.__getitem__)[:MAX_LOOKED_UP_WORDS]
-    return [text for word in words for (text,) in conditions.short_words[word] if len(text) < TRIGRAM_LENGTH]
+    """Return the short spellings of the short words that are worth looking up together with the other terms.
+
+    A lookup takes longer the more links have the word, and saves time only if many links would have to be checked.
+    """
+    shares, texts = _short_word_shares(conditions, sampled), []
+    if not shares:
+        return []
+    for term, spellings in conditions.spellings.items():
+        sampled = _with_term(sampled, term, spellings)
+    for word in sorted(shares, key=shares.__getitem__)[:_MAX_EXPANDED_WORDS]:
+        if shares[word] < _LOOKUPS_PER_CHECK * len(sampled) / SAMPLE_SIZE:
+            sampled = _with_term(sampled, "text", conditions.short_words[word])
+            texts += [text for (text,) in conditions.short_words[word] if len(text) < TRIGRAM_LENGTH]
+    return texts
 
 
 def _short_word_shares(conditions: FilterConditions, sampled: Sequence[SampledLink]) -> Mapping[str, float]:

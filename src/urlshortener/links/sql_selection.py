@@ -44,7 +44,7 @@ _TERMS: Sequence[Term] = ("text", "tag", "domain")
 _TAGS = type_coerce(links.c.tags, Text)
 _HAS_SHORT_TARGET = func.length(links.c.target) <= SEARCHED_LENGTH
 _SAMPLED = links.alias("sampled")
-MAX_LOOKED_UP_WORDS = 3  # each further word would multiply the number of spellings
+_MAX_LOOKED_UP_WORDS = 3  # each further word would multiply the number of spellings
 _CACHE_SIZE = 8  # a list and its total need the same conditions in several statements, and building them is slow
 
 
@@ -88,7 +88,7 @@ class FilterConditions:
         words = (
             word for word in self.selection.required_texts if len(word) >= TRIGRAM_LENGTH or self._is_expanded(word)
         )
-        return list(words)[:MAX_LOOKED_UP_WORDS]
+        return list(words)[:_MAX_LOOKED_UP_WORDS]
 
     def _is_expanded(self, word: str) -> bool:
         return all(text in self.expansions for text in _spellings_of(word) if len(text) < TRIGRAM_LENGTH)
