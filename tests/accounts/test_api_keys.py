@@ -113,7 +113,7 @@ async def test_the_last_use_of_a_key_is_saved(keys: ApiKeys, clock: Clock) -> No
 async def test_the_first_use_of_a_key_is_saved_without_waiting_a_minute(
     keys: ApiKeys, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(last_uses, "_PAUSE_SECONDS", 0)
+    monkeypatch.setattr(last_uses, "_MIN_INTERVAL_SECONDS", 0)
     _, secret = await keys.create(ADMIN, "newsletter", Role.EDITOR)
     async with asyncio.timeout(20), asyncio.TaskGroup() as tasks:
         saving = tasks.create_task(keys.last_uses.save_regularly())

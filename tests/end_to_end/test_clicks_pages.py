@@ -78,9 +78,12 @@ def test_utm_parameters_can_be_kept_when_the_target_is_replaced(chromium: Browse
         expect(offer).to_be_hidden()
         page.get_by_label("Leads to").fill("https://example.com/old")
         expect(offer).not_to_be_checked()  # the parameters were deleted on purpose
-        for target in ("https://example.com/old?utm_source=poster", "example.com/new"):
-            page.get_by_label("Leads to").fill(target)
+        page.get_by_label("Leads to").fill("example.com/ne")
         expect(offer).to_be_checked()
+        offer.uncheck()
+        page.get_by_label("Leads to").fill("example.com/new")
+        expect(offer).not_to_be_checked()
+        offer.check()
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_label("Leads to")).to_have_value("https://example.com/new?utm_source=poster")
         expect(offer).to_be_hidden()

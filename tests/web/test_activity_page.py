@@ -33,6 +33,7 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
 
     page = await browser.get(url)
     assert f"cat {ANA} changed the target from https://example.com/ to https://evil.example/" in text_of(page)
+    assert "Restore https://example.com/" in text_of(page)
     assert "Recently created links bird" in text_of(page)
     assert "Mine" not in page.text
     assert "Restore dog" in (await browser.get(follow(page, r"dog \(deleted\)"))).text
@@ -71,7 +72,7 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", url="https://evil.example/")
     await save(browser, "cat", title="Cat")
-    url = follow(await browser.get("/ui/activity?name=admin"), "Restore https://example.com/")
+    url = follow(await browser.get("/ui/activity?name=admin"), "Restore it anyway…")  # admin also created the link
     form = await settings_form(browser, "cat", **httpx.URL(url).params)
     assert (await links.service.get(ADMIN, "cat")).target == "https://evil.example/"
     for version in ("0", "3", "99", "x"):
@@ -79,7 +80,7 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
     repaired = text_of(await browser.get("/ui/activity?name=admin"))
-    assert "Now leads to https://example.com/" in repaired and "Restore https://example.com/" not in repaired
+    assert "Now leads to https://example.com/" in repaired and repaired.count("Restore ") == 1
 
 
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(

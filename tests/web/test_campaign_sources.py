@@ -38,6 +38,14 @@ async def test_links_with_the_same_source_are_added_up(
     assert "most clicked links are included" not in text_of(page)
 
 
+async def test_the_source_of_a_deleted_link_is_unknown(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_source=radio": 3, "utm_source=mail": 2})
+    await browser.post("/ui/links/link0", data={"delete": "yes"})
+    assert sources(await browser.get("/ui/clicks")) == [("mail", "2"), ("Other", "3")]
+
+
 async def test_the_table_is_left_out_if_no_link_has_a_source(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
 ) -> None:

@@ -142,9 +142,9 @@ async def test_a_link_leads_to_the_links_of_other_channels(browser: httpx.AsyncC
 
 
 async def test_a_similar_link_keeps_the_title_unless_it_names_the_source(browser: httpx.AsyncClient) -> None:
-    for code, title in (("cat", "Spring sale"), ("dog", "Spring (Radio)")):
+    for code, title in (("cat", "Spring radios"), ("dog", "Spring (Radio)")):
         await shorten(browser, "https://example.com/?utm_source=radio", code=code, title=title)
-    assert 'value="Spring sale"' in (await browser.get("/ui?like=cat")).text
+    assert 'value="Spring radios"' in (await browser.get("/ui?like=cat")).text
     assert 'value="Spring' not in (await browser.get("/ui?like=dog")).text
 
 

@@ -120,7 +120,7 @@ class ApiKeys:
         return await self._database.read(lambda connection: _read_keys(connection, statement))
 
     async def list_revoked(self, principal: Principal, limit: int) -> Sequence[ApiKey]:
-        """Return the revoked keys of the principal's space, the last revoked first. Raises Forbidden."""
+        """Return the revoked keys of the principal's space, most recently revoked first. Raises Forbidden."""
         principal.require(Role.ADMIN)
         is_listed = api_keys.c.revoked_at.is_not(None), api_keys.c.space == principal.space
         statement = select(*columns_of(ApiKey, api_keys)).where(*is_listed)

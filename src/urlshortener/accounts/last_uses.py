@@ -13,7 +13,7 @@ from urlshortener.errors import Unavailable
 from urlshortener.telemetry import LOG
 
 _SAVE_SECONDS = 60.0
-_PAUSE_SECONDS = 1.0
+_MIN_INTERVAL_SECONDS = 1.0
 
 
 class LastUses:
@@ -38,9 +38,9 @@ class LastUses:
     async def save_regularly(self) -> None:
         """Save the uses every minute and after each first use, until cancelled."""
         while True:
-            await asyncio.sleep(_PAUSE_SECONDS)
+            await asyncio.sleep(_MIN_INTERVAL_SECONDS)
             with suppress(TimeoutError):
-                async with asyncio.timeout(_SAVE_SECONDS - _PAUSE_SECONDS):
+                async with asyncio.timeout(_SAVE_SECONDS - _MIN_INTERVAL_SECONDS):
                     await self._has_first_use.wait()
             self._has_first_use.clear()
             try:

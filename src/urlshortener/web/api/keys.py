@@ -52,7 +52,7 @@ class Key:
     expires_at: datetime | None
     last_used_at: Annotated[datetime | None, Field(description="Up to a minute old.")]
     ends_with: Annotated[
-        str | None, Field(description="The last four characters of the secret. null if an earlier version created it.")
+        str | None, Field(description="The last four characters of the secret. null for keys that predate this field.")
     ]
 
     @classmethod

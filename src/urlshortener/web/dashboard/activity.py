@@ -69,7 +69,7 @@ class ActivityPage:
     async def _find_safe_versions(
         self, principal: Principal, name: str, entries: Sequence[ActivityEntry]
     ) -> Mapping[str, Sequence[int]]:
-        """Return, by code, the versions of the changes whose old target was not set by a change of this name.
+        """Return, by code, the versions of the changes whose old target was not set by this person or key.
 
         If the account was misused, restoring another old target could bring back the attacker's URL.
         """
@@ -79,7 +79,7 @@ class ActivityPage:
                 history = await self._links.history(principal, code, _MAX_SEARCHED_CHANGES)
                 changes = [change for change in history.changes if "target" in change.fields]
                 versions[code] = [new.version for new, old in pairwise(changes) if old.changed_by != name]
-                if changes and history.next is None:  # the oldest change replaced the first target
+                if changes and history.next is None and history.created_by != name:  # it replaced the first target
                     versions[code].append(changes[-1].version)
         return versions
 

@@ -29,7 +29,7 @@ class HealthPage:
         return await render(
             "health.html",
             findings={level.name: [f for f in findings if f.level is level] for level in Level},
-            are_all_counted=any(f.subject == MISSING_CLICKS and f.level is Level.OK for f in findings),
+            no_clicks_missing=any(f.subject == MISSING_CLICKS and f.level is Level.OK for f in findings),
             command=shlex.join([sys.executable, "-m", "urlshortener"]),
         )
 

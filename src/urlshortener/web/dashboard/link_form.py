@@ -73,7 +73,7 @@ def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]
     """The fields of the form for a new link with the same target, campaign parameters, title, tags and last day.
 
     The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters. A
-    title that names the source is left out, because the new link usually has another one.
+    title that names the source is left out, because the new link usually has a different source.
     """
     url, parameters = split_parameters(link.target)
     campaign, source = _as_tag(parameters.get("utm_campaign", "")), _as_tag(parameters.get("utm_source", ""))
@@ -82,12 +82,16 @@ def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]
     return {
         "url": url,
         "expires_at": _time_fields("expires_at", end, zone)["expires_at"],
-        "title": "" if source and source in title.lower() else title,
+        "title": "" if source and _has_word(title, source) else title,
         "tags": ", ".join(tag for tag in link.tags if tag not in (campaign, source)),
         "campaign_tag": "on" if not campaign or campaign in link.tags else "",
         "source_tag": "on" if source in link.tags else "",
         **parameters,
     }
+
+
+def _has_word(text: str, word: str) -> bool:
+    return bool(re.search(rf"(?<![a-z0-9]){re.escape(word)}(?![a-z0-9])", text, re.IGNORECASE))
 
 
 def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:

@@ -496,7 +496,8 @@ function offerParameters() {
 
 // The offer is accepted by default if the target is replaced, but not if only its parameters are deleted.
 document.addEventListener("input", ({ isTrusted, target }) => {
-  const box = document.querySelector("#keep-parameters[hidden] input");
+  const box = document.querySelector("[data-automatic]");
+  if (target === box) delete box.dataset.automatic; // the user has decided
   if (box && isTrusted && target.id === "url") box.checked = target.value.split("?")[0] !== savedField(target).value.split("?")[0];
   offerParameters();
 });
