@@ -1,4 +1,4 @@
-"""API keys, stored in the links database. It contains only their hashes and last four characters."""
+"""API keys, stored in the links database. Only the hash and the last four characters of a key are stored."""
 
 import asyncio
 import dataclasses

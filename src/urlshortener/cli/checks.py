@@ -320,10 +320,9 @@ async def check_reconciliation(settings: Settings) -> list[Finding]:
 
 def describe_gaps(gaps: Sequence[Gap]) -> list[Finding]:
     """Report how many accesses were recorded but not counted."""
-    subject = MISSING_CLICKS
     missing = sum(gap.missing for gap in gaps)
     if not missing:
-        return [ok(subject, Message("none (every click that was recorded more than a minute ago is counted)"))]
+        return [ok(MISSING_CLICKS, Message("none (every click that was recorded more than a minute ago is counted)"))]
     advice = Message(
         "`urlshortener reconcile` shows where and when they were recorded. docs/operations.md explains what to do."
     )
@@ -332,7 +331,7 @@ def describe_gaps(gaps: Sequence[Gap]) -> list[Finding]:
         "%(num)s clicks that were recorded more than a minute ago are not counted",
         missing,
     )
-    return [error(subject, description, advice)]
+    return [error(MISSING_CLICKS, description, advice)]
 
 
 def _check_file(subject: str, path: str) -> Finding:
