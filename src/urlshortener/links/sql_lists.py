@@ -203,8 +203,8 @@ def _searches_of_newest_links(query: ListQuery, sample: FilterSample) -> Iterabl
         return []
     if len(conditions.terms) > 1 and not sample.matching_share:
         return []  # with so few matches, a lookup could not stop early, and would take as long as finding all
-    if not query.is_sorted and sample.term_shares == {"tag": 0}:
-        return []  # a rare tag usually has fewer links than the limit, so the full search would follow anyway
+    if not query.is_sorted and not sample.matching_share:
+        return []  # there are usually fewer matches than the limit, so the full search would follow anyway
     if conditions.can_search_periods:
         return (conditions.created_since(start).all() for start in sample.period_starts)
     if not conditions.can_search_newest:
