@@ -151,5 +151,7 @@ async def test_a_similar_link_keeps_the_title_unless_it_names_the_source(browser
 async def test_other_links_to_a_replaced_page_can_be_found(browser: httpx.AsyncClient) -> None:
     for code in ("cat", "dog"):
         await shorten(browser, f"https://example.com/old?utm_source={code}", code=code)
-    saved = await browser.get((await save(browser, "cat", url="https://example.com/new")).headers["Location"])
-    assert await found(browser, **httpx.URL(follow(saved, "Find other links to the old page")).params) == ["dog"]
+    saved = await browser.get((await save(browser, "cat", url="https://example.com/old-2")).headers["Location"])
+    assert "dog" in await found(browser, **httpx.URL(follow(saved, "Find other links to the old page")).params)
+    saved = await browser.get((await save(browser, "dog", url="https://example.com/new")).headers["Location"])
+    assert await found(browser, **httpx.URL(follow(saved, "Find other links to the old page")).params) == ["cat"]

@@ -133,7 +133,7 @@ class FilterSample:
 
 
 def texts_to_expand(conditions: FilterConditions, sampled: Sequence[SampledLink]) -> Sequence[str]:
-    """Return the short spellings of the short words that are worth looking up together with the other terms.
+    """Choose the short words to look up together with the other terms. Return their spellings that need `expand`.
 
     A lookup takes longer the more links have the word, and saves time only if many links would have to be checked.
     """

@@ -105,16 +105,13 @@ def format_date(day: date, pattern: str = _DATE) -> str:
     return _date_pattern(translate(pattern)).apply(day, _locale(_LANGUAGE.get()))
 
 
-@lru_cache(64)
-def _format_range(first: date, last: date, language: str) -> str:
-    from babel.dates import format_interval
-
-    return format_interval(first, last, "yMMMd", locale=_locale(language))
-
-
 def format_range(first: date, last: date) -> str:
     """Format a range of days without repeating its year or month, for example `Oct 31 – Nov 29, 2026`."""
-    return format_date(first) if first == last else _format_range(first, last, _LANGUAGE.get())
+    from babel.dates import format_interval
+
+    if first == last:
+        return format_date(first)
+    return format_interval(first, last, "yMMMd", locale=_locale(_LANGUAGE.get()))
 
 
 def local_time(at: datetime, zone: tzinfo, pattern: str = _DATE_AND_TIME) -> str:
