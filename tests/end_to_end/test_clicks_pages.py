@@ -69,24 +69,26 @@ def test_the_tabs_of_a_link_keep_the_period_and_ask_about_unsaved_settings(chrom
         expect(tabs.get_by_text("Clicks")).to_be_focused()
 
 
-def test_utm_parameters_can_be_kept_when_the_target_is_replaced(chromium: Browser, system: System) -> None:
+@pytest.mark.parametrize(
+    ("address", "target"),
+    [
+        ("https://example.com/new", "https://example.com/new?utm_source=poster&utm_medium=print"),
+        ("https://example.com/new?utm_campaign=fair", "https://example.com/new?utm_campaign=fair&utm_medium=print"),
+    ],
+)
+def test_the_settings_show_the_target_that_will_be_saved(
+    chromium: Browser, system: System, address: str, target: str
+) -> None:
     code = create_link(system, "https://example.com/old?utm_source=poster")
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
-        offer = page.get_by_label("Keep the UTM parameters")
-        expect(offer).to_be_hidden()
-        page.get_by_label("Leads to").fill("https://example.com/old")
-        expect(offer).not_to_be_checked()  # the parameters were deleted on purpose
-        page.get_by_label("Leads to").fill("example.com/ne")
-        expect(offer).to_be_checked()
-        offer.uncheck()
-        page.get_by_label("Leads to").fill("example.com/new")
-        expect(offer).not_to_be_checked()
-        offer.check()
+        expect(page.get_by_label("Campaign source")).to_have_value("poster")
+        page.get_by_label("Leads to").fill(address)
+        page.get_by_label("Campaign medium").fill("print")
+        expect(page.get_by_text("The short link will lead to")).to_have_text(f"The short link will lead to {target}")
         page.get_by_role("button", name="Save").click()
-        expect(page.get_by_label("Leads to")).to_have_value("https://example.com/new?utm_source=poster")
-        expect(offer).to_be_hidden()
+        expect(page.locator(".link-header .target")).to_have_text(f"leads to {target}")
 
 
 def test_the_browser_asks_before_unsaved_input_is_discarded(chromium: Browser, system: System) -> None:

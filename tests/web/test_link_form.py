@@ -7,71 +7,67 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.pages import found, save, settings_form, shorten, text_of
+from tests.web.pages import SettingsFields, found, save, settings_form, shorten, text_of
 from tests.web.test_clicks_pages import follow
 from urlshortener.principal import ADMIN
 
-CAMPAIGN = "utm_source=poster&utm_campaign=a%20%26%20b&utm_term=%E9&utm_id=7"
-
-
-async def offers_parameters(browser: httpx.AsyncClient) -> bool:
-    return "Add the UTM parameters of the old target" in (await browser.get("/ui/links/cat?tab=settings")).text
-
-
-async def replace_target(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, f"https://example.com/old?{CAMPAIGN}", code="cat")
-    await save(browser, "cat", url="https://example.com/new?size=2#top")
+CAMPAIGN = "utm_source=poster&utm_campaign=a%20%26%20b"
 
 
 @pytest.mark.parametrize(
     ("typed", "target"),
     [
-        ({}, f"https://example.com/new?size=2&{CAMPAIGN}#top"),
-        ({"url": "example.com/typed"}, f"https://example.com/typed?{CAMPAIGN}"),
-        ({"url": "example.com/?utm_source=typed"}, "https://example.com/?utm_source=typed"),
+        ({"title": "Cat"}, f"https://example.com/old?{CAMPAIGN}&size=2#top"),
+        ({"url": "example.com/new#end"}, f"https://example.com/new?{CAMPAIGN}#end"),
+        ({"utm_campaign": "ü"}, "https://example.com/old?utm_source=poster&size=2&utm_campaign=%C3%BC#top"),
+        ({"utm_source": "", "utm_campaign": ""}, "https://example.com/old?size=2#top"),
+        ({"url": "example.com/new", "utm_campaign": ""}, "https://example.com/new?utm_source=poster"),
+        ({"url": "example.com/?utm_source=radio"}, "https://example.com/?utm_source=radio"),
+        ({"url": "example.com/?utm_source=radio", "utm_term": "x"}, "https://example.com/?utm_source=radio&utm_term=x"),
     ],
 )
-async def test_the_parameters_of_the_old_target_can_be_added_to_the_new_one(
+async def test_the_address_and_its_campaign_parameters_can_be_changed_separately(
     browser: httpx.AsyncClient, links: Links, typed: dict[str, str], target: str
 ) -> None:
-    await replace_target(browser)
-    await save(browser, "cat", restore_parameters="yes", **typed)
+    await shorten(browser, f"https://example.com/old?{CAMPAIGN}&size=2#top", code="cat")
+    await save(browser, "cat", **typed)
     assert (await links.service.get(ADMIN, "cat")).target == target
-    assert not await offers_parameters(browser)
 
 
-async def test_removed_parameters_are_offered_for_a_day(browser: httpx.AsyncClient, clock: Clock) -> None:
-    await replace_target(browser)
-    await save(browser, "cat", title="Cat")
-    assert await offers_parameters(browser)
-    clock.at += timedelta(hours=25)
-    assert not await offers_parameters(browser)
-
-
-async def test_the_parameters_of_a_reverted_change_are_not_offered(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    await save(browser, "cat", url="https://evil.example/?utm_source=evil")
-    await save(browser, "cat", url="https://example.com/")
-    assert not await offers_parameters(browser)
-
-
-async def test_restoring_parameters_does_not_undo_a_later_change(browser: httpx.AsyncClient, links: Links) -> None:
-    await replace_target(browser)
-    outdated = await settings_form(browser, "cat")
-    await save(browser, "cat", url="https://example.com/later")
-    page = await browser.post("/ui/links/cat", data={**outdated, "title": "Typed", "restore_parameters": "yes"})
-    assert "Nothing was saved" in text_of(page)
-    assert 'value="Typed"' in page.text
-    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/later"
-
-
-@pytest.mark.parametrize("change", [{}, {"title": "Cat"}, {"url": "https://example.com/?utm_source=radio"}])
-async def test_no_parameters_are_offered_if_the_target_has_some(
-    browser: httpx.AsyncClient, change: dict[str, str]
+async def test_a_parameter_that_a_field_would_change_stays_in_the_address(
+    browser: httpx.AsyncClient, links: Links
 ) -> None:
-    await shorten(browser, f"https://example.com/old?{CAMPAIGN}", code="cat")
-    await save(browser, "cat", **change)
-    assert not await offers_parameters(browser)
+    await shorten(browser, "https://example.com/old?utm_source=poster&utm_term=%E9", code="cat")
+    form = await settings_form(browser, "cat")
+    assert (form["url"], form["utm_source"], form["utm_term"]) == ("https://example.com/old?utm_term=%E9", "poster", "")
+    await save(browser, "cat", url=form["url"].replace("old", "new"))
+    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/new?utm_term=%E9&utm_source=poster"
+
+
+async def test_changing_a_parameter_does_not_undo_a_later_change(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/old?utm_source=poster", code="cat")
+    outdated = await settings_form(browser, "cat")
+    await save(browser, "cat", url="https://example.com/later", utm_source="radio")
+    await browser.post("/ui/links/cat", data={**outdated, "utm_term": "x"})
+    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/later?utm_source=radio&utm_term=x"
+
+
+@pytest.mark.parametrize("old", ["https://example.com/", "https://example.com/?utm_medium=a+b&size=2"])
+async def test_a_restored_target_gets_no_parameters_of_the_current_one(
+    browser: httpx.AsyncClient, links: Links, old: str
+) -> None:
+    await shorten(browser, old, code="cat")
+    await save(browser, "cat", url="https://example.com/?utm_source=evil")
+    await browser.post("/ui/links/cat", data=await settings_form(browser, "cat", restore="2"))
+    assert (await links.service.get(ADMIN, "cat")).target == old
+
+
+@pytest.mark.parametrize("url", ["", "http://[?utm_source=x"])
+async def test_typed_parameters_are_kept_if_the_address_is_invalid(browser: httpx.AsyncClient, url: str) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    page = await save(browser, "cat", url=url, utm_medium="print")
+    assert 'name="url" aria-describedby="url-hint error"' in page.text
+    assert SettingsFields(page.text).fields["utm_medium"] == "print"
 
 
 async def test_the_source_becomes_a_tag_on_request(browser: httpx.AsyncClient, links: Links) -> None:

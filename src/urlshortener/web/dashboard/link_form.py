@@ -7,12 +7,18 @@ from typing import Any
 
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
-from urlshortener.links.link import IF_NONE, MERGE, NEVER, UNCHANGED, Change, Link
+from urlshortener.links.link import IF_NONE, MERGE, NEVER, Change, Link
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
-from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters, split_parameters
+from urlshortener.web.dashboard.utm_parameters import (
+    PARAMETERS,
+    add_parameters,
+    parameters_of,
+    set_parameters,
+    split_parameters,
+)
 from urlshortener.web.translation import translate
 
 _QUOTES = "<>\"'“”„‘’"
@@ -94,14 +100,17 @@ def _has_word(text: str, word: str) -> bool:
     return bool(re.search(rf"(?<![a-z0-9]){re.escape(word)}(?![a-z0-9])", text, re.IGNORECASE))
 
 
-def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:
+def settings_form(link: Link, zone: tzinfo, restored_target: str | None = None) -> dict[str, str]:
     """The fields of the form for a link, and the same values again in hidden fields.
 
     Only fields that differ from their hidden copy are updated. So saving an outdated page does not undo later changes,
-    and a time that was not edited keeps its seconds.
+    and a time that was not edited keeps its seconds. A `restored_target` is not split into fields, so that it is saved
+    exactly as it was.
     """
+    url, parameters = (link.target, {}) if restored_target else split_parameters(link.target)
     fields = {
-        "url": link.target,
+        "url": url,
+        **{name: parameters.get(name, "") for name in PARAMETERS},
         "title": " ".join((link.title or "").splitlines()),
         "tags": ", ".join(link.tags),
         "note": link.note or "",
@@ -112,13 +121,13 @@ def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:
         "forward_query": link.forward_query,
         "forward_path": "on" if link.forward_path else "",
     }
-    return {**fields, **{f"shown_{name}": value for name, value in fields.items()}, "zone": str(zone)}
+    shown = {f"shown_{name}": value for name, value in fields.items()}
+    return {**fields, **shown, "url": restored_target or url, "zone": str(zone)}
 
 
-def read_changes(form: Mapping[str, str]) -> Change:
+def read_changes(form: Mapping[str, str], link: Link) -> Change:
     """Return what was changed in the form for a link. Raises InvalidRequest."""
     readers: dict[str, Callable[[str], Any]] = {
-        "url": lambda text: with_scheme(re.sub("[\r\n]", "", text)),  # a textarea keeps pasted line breaks
         "title": str,
         "tags": split_tags,
         "note": lambda text: text.replace("\r\n", "\n"),
@@ -133,7 +142,19 @@ def read_changes(form: Mapping[str, str]) -> Change:
             values[name] = None
         elif _is_edited(form, name) or _is_edited(form, f"{name}_time"):
             values[name] = _read_time(form, name)
-    return Change(target=values.pop("url", UNCHANGED), **values)
+    if any(_is_edited(form, name) for name in ("url", *PARAMETERS)):
+        values["target"] = _read_target(form, link.target)
+    return Change(**values)
+
+
+def _read_target(form: Mapping[str, str], current: str) -> str:
+    """Return the new target. If a pasted URL has campaign parameters, only the edited fields are added to it."""
+    edited = {name: form.get(name, "") for name in PARAMETERS if _is_edited(form, name)}
+    if not _is_edited(form, "url"):
+        return set_parameters(current, edited)
+    url = with_scheme(re.sub("[\r\n]", "", form.get("url", "")))  # a textarea keeps pasted line breaks
+    has_new_parameters = parameters_of(url).keys() - parameters_of(form.get("shown_url", "")).keys()
+    return add_parameters(url, edited if has_new_parameters else form)
 
 
 def error_messages(error: InvalidRequest | None, fields: Collection[str]) -> dict[str, str]:

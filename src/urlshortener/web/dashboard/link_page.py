@@ -3,7 +3,6 @@
 import asyncio
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 from urllib.parse import urlencode
@@ -41,12 +40,7 @@ from urlshortener.web.dashboard.render import (
     redirect,
     render,
 )
-from urlshortener.web.dashboard.utm_parameters import (
-    parameters_of,
-    removed_parameters,
-    restore_parameters,
-    utm_parts,
-)
+from urlshortener.web.dashboard.utm_parameters import PARAMETERS
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
 
@@ -86,9 +80,8 @@ class LinkPages:
         if tab == "clicks":
             return await self._show_clicks(request, principal, link)
         if tab == "settings":
-            form = settings_form(link, reader_zone(request))
-            if re.fullmatch("[0-9]{1,9}", version := request.query_params.get("restore", "")):
-                form["url"] = await self._target_before(principal, link, int(version))
+            restored = await self._target_before(principal, link, request.query_params.get("restore", ""))
+            form = settings_form(link, reader_zone(request), restored)
             return await self._show_settings(request, principal, link, form)
         history = await self._links.history(principal, link.code, _MAX_CHANGES)
         if tab == "qr":
@@ -109,9 +102,7 @@ class LinkPages:
             await self._links.update(principal, link.code, Change(enabled=form["action"] == "enable"), own_hosts)
             return redirect(_tab_url(view, _chosen_tab(request, principal)))
         try:
-            change = read_changes(form)
-            if "restore_parameters" in form:
-                change = await self._with_restored_parameters(principal, link, change)
+            change = read_changes(form, link)
             if change != Change():
                 await self._links.update(principal, link.code, change, own_hosts)
         except NotFound:
@@ -137,21 +128,13 @@ class LinkPages:
             )
         return response
 
-    async def _target_before(self, principal: Principal, link: Link, version: int) -> str:
-        """Return the target that a change replaced, or else the current one."""
-        history = await self._links.history(principal, link.code, 1, before=version + 1)
-        changes = (change for change in history.changes if change.version == version and "target" in change.fields)
-        return next((change.fields["target"][0] for change in changes), link.target)
-
-    async def _with_restored_parameters(self, principal: Principal, link: Link, change: Change) -> Change:
-        history = await self._links.history(principal, link.code, _MAX_CHANGES)
-        target = change.target if isinstance(change.target, str) else link.target
-        parts = utm_parts(link.target) or removed_parameters(history.changes, self._now())
-        if not parts and not parameters_of(target):
-            raise InvalidRequest(
-                Message("Nothing was saved, because this page was out of date. The history shows the earlier targets.")
-            )
-        return replace(change, target=restore_parameters(target, parts))
+    async def _target_before(self, principal: Principal, link: Link, version: str) -> str | None:
+        """Return the target that the change with this version replaced, if there is one."""
+        if not re.fullmatch("[0-9]{1,9}", version):
+            return None
+        history = await self._links.history(principal, link.code, 1, before=int(version) + 1)
+        changes = (change for change in history.changes if change.version == int(version) and "target" in change.fields)
+        return next((change.fields["target"][0] for change in changes), None)
 
     async def _show_clicks(self, request: Request, principal: Principal, link: Link) -> Response:
         zone, view = reader_zone(request), self._view(request, link)
@@ -184,8 +167,8 @@ class LinkPages:
             "form": {**dict.fromkeys(fields, ""), **form},
             "errors": error_messages(error, fields),
             "is_saved": "saved" in request.query_params,
-            "utm_parts": utm_parts(link.target),
-            "removed_parameters": removed_parameters(history.changes, self._now()),
+            "parameters": PARAMETERS,
+            "has_campaign": any(form.get(name) or form.get(f"shown_{name}") for name in PARAMETERS),
             "forward_query": FORWARD_QUERY_LABELS,
         }
         return await self._render(request, principal, link, history, "settings", **values)

@@ -1,13 +1,12 @@
-"""Adds the parameters of a campaign (UTM) to the target of a new link, and finds those that were used recently."""
+"""Reads and changes the parameters of a campaign (UTM) in a URL, and finds those that were used recently."""
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
-from urllib.parse import parse_qsl, quote, urlencode, urlsplit
+from urllib.parse import parse_qsl, quote, urlencode
 
 from urlshortener.errors import Unavailable
-from urlshortener.links.history import LinkChange
 from urlshortener.links.link import Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
@@ -27,7 +26,6 @@ _SEARCHED_LINKS = 100
 _MAX_CAMPAIGNS = 6
 _MAX_AGE = timedelta(minutes=1)
 _MAX_SECONDS = 0.5
-_RESTORE_WINDOW = timedelta(days=1)  # after that, parameters were probably removed on purpose
 
 
 class Campaigns:
@@ -61,7 +59,8 @@ class Campaigns:
 
 def parameters_of(url: str) -> dict[str, str]:
     """Return the campaign parameters of a URL."""
-    return {name: value for name, value in parse_qsl(urlsplit(url).query) if name in PARAMETERS}
+    _, query, _ = _split_at_query(url)
+    return {name: value for name, value in parse_qsl(query) if name in PARAMETERS}
 
 
 def clicks_by_source(clicks: Mapping[str, int], links: Mapping[str, Link]) -> Counter[str | None]:
@@ -76,33 +75,18 @@ def clicks_by_source(clicks: Mapping[str, int], links: Mapping[str, Link]) -> Co
     return totals
 
 
-def removed_parameters(changes: Sequence[LinkChange], now: datetime) -> Sequence[str]:
-    """Return the `utm_*` parts of the previous target's query, if it was recently replaced by a target without any."""
-    target_changes = [change for change in changes if "target" in change.fields]
-    if not target_changes or now - target_changes[0].changed_at > _RESTORE_WINDOW:
-        return []
-    old, new = target_changes[0].fields["target"]
-    is_reverted = any(change.fields["target"][0] == new for change in target_changes)
-    return [] if is_reverted or utm_parts(new) else utm_parts(old)
-
-
-def restore_parameters(url: str, parts: Sequence[str]) -> str:
-    """Add the result of `utm_parts` to a URL, unless the URL has campaign parameters of its own."""
-    return _replace_parameters(url, (), parts) if parts and not utm_parts(url) else url
-
-
-def utm_parts(url: str) -> list[str]:
-    """Return the `utm_*` parts of the query of a URL, without decoding them."""
-    query = url.partition("#")[0].partition("?")[2]
-    return [part for part in query.split("&") if part.startswith("utm_")]
-
-
 def add_parameters(url: str, form: Mapping[str, str]) -> str:
     """Return the URL with the campaign parameters of a form. They replace parameters with the same name."""
     new = {name: form[name] for name in PARAMETERS if form.get(name)}
-    if not new or not url:
-        return url
-    return _replace_parameters(url, new, [urlencode(new, quote_via=quote)])
+    return set_parameters(url, new) if new and url else url
+
+
+def set_parameters(url: str, values: Mapping[str, str]) -> str:
+    """Replace these parameters of a URL, or remove them if their value is empty. Other parts keep their encoding."""
+    address, query, fragment = _split_at_query(url)
+    parts = [part for part in query.split("&") if part and part.partition("=")[0] not in values]
+    parts += [urlencode({name: value}, quote_via=quote) for name, value in values.items() if value]
+    return f"{address}{'?' if parts else ''}{'&'.join(parts)}{fragment}"
 
 
 def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
@@ -110,7 +94,7 @@ def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
 
     A parameter stays in the URL if it is repeated, or if a form would change it, for example its encoding.
     """
-    query = urlsplit(url).query
+    _, query, _ = _split_at_query(url)
     parts = query.replace("+", "%20").split("&")
     counts = Counter(name for name, _ in parse_qsl(query, keep_blank_values=True))
     found = {
@@ -118,11 +102,11 @@ def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
         for name, value in parameters_of(url).items()
         if counts[name] == 1 and urlencode({name: " ".join(value.split())}, quote_via=quote) in parts
     }
-    return _replace_parameters(url, found, []) if found else url, found
+    return set_parameters(url, dict.fromkeys(found, "")) if found else url, found
 
 
-def _replace_parameters(url: str, names: Collection[str], new_parts: Sequence[str]) -> str:
+def _split_at_query(url: str) -> tuple[str, str, str]:
+    """Return the text before the query, the query, and the fragment with its `#`. Also accepts invalid URLs."""
     url, has_fragment, fragment = url.partition("#")
     address, _, query = url.partition("?")
-    parts = [*(part for part in query.split("&") if part and part.partition("=")[0] not in names), *new_parts]
-    return f"{address}{'?' if parts else ''}{'&'.join(parts)}{has_fragment}{fragment}"
+    return address, query, has_fragment + fragment

@@ -58,7 +58,6 @@ function prepare(root) {
   }
   showSelection();
   showShortcuts();
-  offerParameters();
   for (const notice of root.querySelectorAll("[data-assumed-origin]")) notice.hidden = notice.dataset.assumedOrigin === location.origin;
 }
 
@@ -465,15 +464,26 @@ document.addEventListener("submit", (event) => {
   if ("download" in (event.submitter?.dataset ?? {})) event.stopImmediatePropagation();
 }, true);
 
-// Show where the new link will lead. The service builds the same URL, see utm_parameters.py.
+const splitAtQuery = (url) => url.trim().match(/^([^?#]*)\??([^#]*)(.*)$/s).slice(1);
+const hasParameter = (url, name) => Boolean(new URLSearchParams(splitAtQuery(url)[1]).get(name));
+
+// Return the UTM fields that are added to the URL. A pasted URL with its own parameters replaces the saved values.
+function addedParameters(form) {
+  const { url } = form.elements;
+  const fields = [...form.querySelectorAll("[name^=utm_]")];
+  const isReplaced = fields.some(({ name }) => hasParameter(url.value, name) && !hasParameter(savedField(url)?.value ?? "", name));
+  return fields.filter((field) => field.value.trim() && !(isReplaced && field.value === savedField(field)?.value));
+}
+
+// Show where the link will lead. The service builds the same URL, see link_form.py.
 function showTarget(form) {
   const output = form.querySelector("[data-target]");
-  const added = [...form.querySelectorAll("[name^=utm_]")].filter((field) => field.value.trim());
-  const [, address, query, fragment] = form.elements.url.value.trim().match(/^([^?#]*)\??([^#]*)(.*)$/s);
+  const added = addedParameters(form);
+  const [address, query, fragment] = splitAtQuery(form.elements.url.value);
   const kept = query.split("&").filter((part) => part && !added.some((field) => field.name === part.split("=")[0]));
   const parameters = added.map((field) => `${field.name}=${encodeURIComponent(field.value.trim())}`);
   output.textContent = `${address}?${[...kept, ...parameters].join("&")}${fragment}`;
-  output.parentElement.hidden = !added.length || !address;
+  output.parentElement.hidden = !address || ![...form.querySelectorAll("[name^=utm_]")].some((field) => field.value.trim());
 }
 
 document.addEventListener("input", (event) => {
@@ -486,20 +496,6 @@ document.addEventListener("keydown", (event) => {
   if (event.key !== "Enter" || event.isComposing || !event.target.matches("textarea#url")) return;
   event.preventDefault();
   event.target.form.requestSubmit();
-});
-
-// Offer to keep the UTM parameters of a link while its new target has none.
-function offerParameters() {
-  const offer = document.getElementById("keep-parameters");
-  if (offer) offer.hidden = /^[^#]*[?&]utm_/.test(document.getElementById("url").value);
-}
-
-// The offer is accepted by default if the target is replaced, but not if only its parameters are deleted.
-document.addEventListener("input", ({ isTrusted, target }) => {
-  const box = document.querySelector("[data-automatic]");
-  if (target === box) delete box.dataset.automatic; // the user has decided
-  if (box && isTrusted && target.id === "url") box.checked = target.value.split("?")[0] !== savedField(target).value.split("?")[0];
-  offerParameters();
 });
 
 // ---- keyboard shortcuts
