@@ -7,6 +7,7 @@ from functools import partial
 from itertools import product
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 from uuid import UUID
 
 import pytest
@@ -128,7 +129,7 @@ async def catalogue(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIter
 async def test_lists_and_totals_do_not_depend_on_the_sample(
     catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch, estimate: float, rest: float, checked: int
 ) -> None:
-    async def sample(_: object, conditions: FilterConditions) -> FilterSample:
+    async def sample(_: object, conditions: FilterConditions, **_options: bool) -> FilterSample:
         spellings = [spelling for of_term in conditions.spellings.values() for spelling in of_term]
         parts = {text: [text[:3], text[-3:]] for spelling in spellings for text in spelling}
         short_word = min(conditions.short_words, default="") if estimate < 1 else ""
@@ -150,9 +151,21 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
         expected = [link.code for link in matches]
         assert expected, selection
         assert await catalogue.read_all_pages(3, selection, sort) == expected, (selection, sort)
+        total = (await catalogue.store.page(3, None, selection, sort)).total
+        assert total == len(expected) or (total is None and len(expected) > 3), (selection, sort)
         if sort == CREATED:
             assert await catalogue.store.count(selection) == len(expected), selection
             assert await catalogue.store.count(selection, 4) == min(4, len(expected)), selection
+
+
+async def test_only_the_first_page_of_a_rare_search_has_its_total(
+    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(filter_sample.SampledLinks, "read", AsyncMock(return_value=[]))
+    await store.add_many([draft(f"link-{number}", title="Zebra" if number else "Okapi") for number in range(6)])
+    first = await store.page(2, None, LinkFilter("zebra"), CLICKS)
+    second = await store.page(2, first.next, LinkFilter("zebra"), CLICKS)
+    assert (first.total, second.total) == (5, None)
 
 
 @pytest.mark.parametrize("max_trigrams", [2, 100], ids=["too many trigrams for some words", "few trigrams"])

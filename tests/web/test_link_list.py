@@ -170,6 +170,13 @@ async def test_a_tag_with_a_quotation_mark_is_found(browser: httpx.AsyncClient) 
     assert await found(browser, q='7" disc') == await found(browser, tag='a 7" disc') == ["disc"]
 
 
+async def test_single_letters_are_searched_for_as_a_phrase(browser: httpx.AsyncClient) -> None:
+    for code, title in (("phrase", "Plan Q 3"), ("apart", "3 quiz plans")):
+        await shorten(browser, "https://example.com/", code=code, title=title)
+    assert await found(browser, q="q 3") == ["phrase"]
+    assert {*await found(browser, q="plan q 3")} == {"phrase", "apart"}
+
+
 async def test_an_empty_list_says_what_to_do_next(browser: httpx.AsyncClient) -> None:
     assert "Paste a long address above" in text_of(await browser.get("/ui"))
     assert "No links have been deleted." in text_of(await browser.get("/ui?state=deleted"))

@@ -61,12 +61,14 @@ def normalise_search(text: str) -> str:
 def search_words(text: str) -> tuple[str, ...]:
     """Split a search text into its distinct words, the longest first. A text with too many words is not split.
 
-    A phrase in quotation marks counts as one word.
+    A phrase in quotation marks counts as one word. So does a text that has only single ASCII characters, such as `q 3`:
+    nearly every link contains each of them.
     """
     unquoted = normalise_search(_PHRASE.sub(" ", text)).split()
     found = [*map(normalise_search, _PHRASE.findall(text)), *(word.strip(",") for word in unquoted)]
     words = sorted(dict.fromkeys(filter(None, found)), key=len, reverse=True)
-    return tuple(words) if 0 < len(words) <= MAX_WORDS else (normalise_search(text),)
+    is_phrase = len(words) > 1 and all(len(word) == 1 and word.isascii() for word in words)
+    return tuple(words) if 0 < len(words) <= MAX_WORDS and not is_phrase else (normalise_search(text),)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,3 +85,4 @@ class LinkPage:
 
     links: Sequence[Link]
     next: PageCursor | None
+    total: int | None = None  # the links on all pages; set only if finding this page has counted them

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
+from typing import NamedTuple
 
 from sqlalchemy import Executable, select
 
@@ -42,6 +43,11 @@ _FULL_SORT_COST = 100_000  # sorting a million links takes about as long as chec
 _MANY = 20_000  # if this many links have a state, checking every link is faster than using the index of the state
 
 
+class _Found(NamedTuple):
+    rows: Rows
+    total: int | None = None  # all matches, if they were counted too
+
+
 class SqlLinkLists:
     """Implements the methods of LinkRepository that take a filter."""
 
@@ -54,33 +60,38 @@ class SqlLinkLists:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
         conditions = replace(self._conditions(selection), until=until)
         query = ListQuery(_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
-        rows = await self._list(query)
+        rows, total = await self._list(query)
         found = [Link(*row[:-1]) for row in rows[:limit]]
         if len(rows) <= limit:
-            return LinkPage(found, None)
+            return LinkPage(found, None, None if after else len(found))
         unique = found[-1].id if sort in (CREATED, CHANGED) else found[-1].code
-        return LinkPage(found, PageCursor(rows[limit - 1][-1], unique))
+        return LinkPage(found, PageCursor(rows[limit - 1][-1], unique), total)
 
-    async def _list(self, query: ListQuery) -> Rows:
+    async def _list(self, query: ListQuery) -> _Found:
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
             return await self._search(query)
-        return await self._read_in_order(query, is_fast=query.sort == CREATED and not has_filter)
+        return _Found(await self._read_in_order(query, is_fast=query.sort == CREATED and not has_filter))
 
-    async def _search(self, query: ListQuery) -> Rows:
+    async def _search(self, query: ListQuery) -> _Found:
         """Read a page for which no index has both the filter and the order.
 
         If many links match, the first links of the list fill the page. Otherwise, all matches are found and sorted.
         """
-        sample = await self._sample(query.filter)
+        sample = await self._sample(query.filter, expands=query.is_sorted or not query.filter.has_single_word)
         query = replace(query, filter=sample.filter)
         if _is_worth_scanning(query, sample) and (rows := await self._scan_first_links(query, sample)) is not None:
-            return rows
+            return _Found(rows)
         for conditions in _searches_of_newest_links(query, sample):
             rows = await self._read_matches(query, conditions, sample)
             if len(rows) == query.limit:
-                return rows
-        return await self._read_matches(query, await self._for_all_matches(sample), sample)
+                return _Found(rows)
+        conditions = await self._for_all_matches(sample)
+        if sample.matching_share or not query.is_sorted or query.after:
+            return _Found(await self._read_matches(query, conditions, sample))
+        # Counting a few matches while sorting them is faster than finding them again for the total.
+        rows = await self._read(sorting_statement(query, conditions, is_rare=True, with_total=True))
+        return _Found([row[:-1] for row in rows], rows[0][-1] if rows else 0)
 
     async def _scan_first_links(self, query: ListQuery, sample: FilterSample) -> Rows | None:
         """Check links in the order of the list. Return None if too few of them match to fill the page."""
@@ -136,7 +147,7 @@ class SqlLinkLists:
             statement = select(links.c.code).where(*conditions.all(checked=conditions.terms)).limit(limit)
             return [row[0] for row in await self._read(statement, is_fast=True)]
         query = ListQuery([links.c.code], conditions, limit, sort or CREATED, is_sorted=bool(sort))
-        return [row[0] for row in await self._list(query)]
+        return [row[0] for row in (await self._list(query)).rows]
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
@@ -164,9 +175,10 @@ class SqlLinkLists:
             return False
         return await self.count(selection.without_terms, _MANY) == _MANY
 
-    async def _sample(self, conditions: FilterConditions) -> FilterSample:
+    async def _sample(self, conditions: FilterConditions, *, expands: bool = True) -> FilterSample:
+        """Without `expands`, a short word can only be looked up on its own, and its matches have no order."""
         sampled, expansions = await self._sampled.read(conditions), {}
-        for text in texts_to_expand(conditions, sampled):
+        for text in texts_to_expand(conditions, sampled) if expands else ():
             if (terms := await self._database.search.expand(text, self._read)) is not None:
                 expansions[text] = terms
         sample = FilterSample.of(replace(conditions, expansions=expansions), sampled)
@@ -201,7 +213,7 @@ def _searches_of_newest_links(query: ListQuery, sample: FilterSample) -> Iterabl
     conditions, limit = query.filter, query.limit
     if query.sort != CREATED or not conditions.can_look_up(conditions.terms):
         return []
-    if len(conditions.terms) > 1 and not sample.matching_share:
+    if (len(conditions.terms) > 1 or conditions.has_short_words) and not sample.matching_share:
         return []  # with so few matches, a lookup could not stop early, and would take as long as finding all
     if not query.is_sorted and not sample.matching_share:
         return []  # there are usually fewer matches than the limit, so the full search would follow anyway

@@ -93,8 +93,13 @@ def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
     return [followed.starting_after(after.value, after.link), others]
 
 
-def sorting_statement(query: ListQuery, conditions: Conditions, *, is_rare: bool) -> Select[Any]:
-    """Return a statement that finds all matches first, and then sorts them. `is_rare` says that few links match."""
+def sorting_statement(
+    query: ListQuery, conditions: Conditions, *, is_rare: bool, with_total: bool = False
+) -> Select[Any]:
+    """Return a statement that finds all matches first, and then sorts them.
+
+    `is_rare` says that few links match. `with_total` adds a last column with the number of matches after the cursor.
+    """
     sort, after, database = query.sort, query.after, query.filter.database
     rows: FromClause = links
     value, unique = _ORDERS[sort]
@@ -109,6 +114,10 @@ def sorting_statement(query: ListQuery, conditions: Conditions, *, is_rare: bool
         conditions = [*conditions, tuple_(value, unique) < (after.value, after.link)]
     # Sorting only the keys is about twice as fast as sorting whole rows.
     keys = select(sorted_by := value.label("value"), unique.label("link")).select_from(rows).where(*conditions)
+    if with_total:
+        keys = keys.add_columns(func.count().over().label("total"))
     first = keys.order_by(sorted_by.desc(), unique.desc()).limit(query.limit).subquery()
     page = select(*query.columns, first.c.value).join_from(first, links, unique == first.c.link)
+    if with_total:
+        page = page.add_columns(first.c.total)
     return page.order_by(first.c.value.desc(), first.c.link.desc())

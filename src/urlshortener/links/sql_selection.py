@@ -83,6 +83,16 @@ class FilterConditions:
         return {word: [(text,) for text in _spellings_of(word)] for word in words if word not in self._looked_up_words}
 
     @property
+    def has_single_word(self) -> bool:
+        """Whether there is nothing to look up but one word."""
+        return self.terms == {"text"} and len(self.selection.required_texts) == 1
+
+    @property
+    def has_short_words(self) -> bool:
+        """Whether words of one or two characters are looked up."""
+        return bool(self.short_word or self.expansions)
+
+    @property
     def _looked_up_words(self) -> Sequence[str]:
         """The words that are looked up together."""
         words = (

@@ -188,8 +188,8 @@ class ListPages:
         """How many links match the filters. None without filters, and while the links cannot be counted."""
         if view.selection == ALL:
             return None
-        if not view.after and page.next is None:
-            return len(page.links)
+        if page.total is not None:
+            return page.total
         try:
             return await self._links.count(principal, view.selection, _MAX_TOTAL + 1)
         except Unavailable:
