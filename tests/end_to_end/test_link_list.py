@@ -549,3 +549,29 @@ def test_arrow_keys_move_through_the_list(chromium: Browser, system: System) -> 
         for key in ("ArrowDown", "ArrowDown", "ArrowDown", "ArrowUp"):
             page.keyboard.press(key)
         expect(rows.nth(1).get_by_role("link").first).to_be_focused()
+
+
+def test_only_actions_that_change_the_selected_links_are_offered(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 2)
+        disable, enable = (page.get_by_role("button", name=name, exact=True) for name in ("Disable", "Enable"))
+        rows.first.get_by_role("checkbox").check()
+        expect(enable).to_be_hidden()
+        disable.click()
+        expect(enable).to_be_visible()
+        expect(disable).to_be_hidden()
+        rows.nth(1).get_by_role("checkbox").check()
+        expect(disable).to_be_visible()
+
+
+def test_a_link_can_be_shared_if_the_browser_supports_it(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        expect(page.get_by_role("button", name="Copy")).to_be_visible()
+        expect(page.get_by_role("button", name="Share")).to_be_hidden()  # Chromium on Linux cannot share
+        page.add_init_script("navigator.share = async ({ url }) => { window.shared = url; }")
+        page.reload()
+        page.get_by_role("button", name="Share").click()
+        assert page.evaluate("window.shared") == page.get_by_role("link", name=code).get_attribute("href")

@@ -55,7 +55,7 @@ async def test_each_key_leads_to_its_activity(
 
 
 @pytest.mark.parametrize(
-    ("name", "question"), [("key News", "Revoke the key “News”?"), ("bo@example.org", "Remove bo@example.org?")]
+    ("name", "question"), [("key News", "Revoke the key “News …"), ("bo@example.org", "Remove bo@example.org?")]
 )
 async def test_access_can_be_revoked_from_the_page(
     browser: httpx.AsyncClient, people: People, name: str, question: str

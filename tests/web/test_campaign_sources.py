@@ -1,5 +1,6 @@
 """The table that adds up the clicks on links by the `utm_source` of their targets."""
 
+import csv
 import re
 from collections.abc import Mapping
 
@@ -8,6 +9,7 @@ import pytest
 
 from tests.web.conftest import Clock, access_event
 from tests.web.pages import shorten, text_of
+from tests.web.test_clicks_pages import follow
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 
@@ -61,3 +63,19 @@ async def test_the_table_says_if_it_has_only_the_most_clicked_links(
     page = await browser.get("/ui/tags/sale")
     assert sources(page)[8:] == [("Other", str(MAX_RANKED_LINKS - 8))]
     assert f"Only the {MAX_RANKED_LINKS} most clicked links are included." in text_of(page)
+
+
+@pytest.mark.parametrize("path", ["/ui/clicks", "/ui/tags/sale"])
+async def test_the_download_has_more_links_than_the_table(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
+) -> None:
+    clicks = {f"utm_source=mail&n={n}": 1 for n in range(MAX_RANKED_LINKS)} | {"utm_source==1": 3, "utm_medium=x": 2}
+    await create_clicked_links(browser, stats, clock, clicks)
+    page = await browser.get(path, params={"period": "today"})
+    table = await browser.get(follow(page, "Clicks by campaign source and day"))
+    assert list(csv.reader(table.text.removeprefix("\ufeff").splitlines())) == [
+        ["utm_source", "clicks", "2026-11-23"],
+        ["mail", str(MAX_RANKED_LINKS), str(MAX_RANKED_LINKS)],
+        ["'=1", "3", "3"],
+        ["", "2", "2"],
+    ]

@@ -43,7 +43,13 @@ async def campaign(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Cl
 async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx.AsyncClient) -> None:
     page = await campaign.get("/ui/tags/spring%20sale?period=7d")
     assert "2 links" in text_of(page)
-    assert figures(page) == {"Clicks by people": "21", "Previous period": "6", "Bots (not included)": "0"}
+    assert figures(page) == {
+        "Clicks by people": "21",
+        "Previous period": "6",
+        "Bots (not included)": "0",
+        "All time": "27",
+        "Last click": "Nov 23, 2026, 09:00",
+    }
     links = re.findall(r'href="/ui/links/(\w+)\?period=7d">([^<]*)</a>.*?<td>(\d+)', page.text)
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))

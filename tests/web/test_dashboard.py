@@ -257,7 +257,7 @@ async def test_pages_work_while_the_counts_cannot_be_read(
     async def fail(*_: object) -> None:
         raise StoreUnavailable("Redis does not answer.")
 
-    monkeypatch.setattr(SqliteAnalytics, "get", fail)
+    monkeypatch.setattr(SqliteAnalytics, "get_many", fail)
     assert "/cat" in (await browser.get("/ui")).text
     assert "No clicks are lost" in (await browser.get("/ui/links/cat")).text
 

@@ -19,7 +19,7 @@ async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncCl
     assert f"Newsletter …{ending} · Only read" in text_of(page)
     assert "created Nov 23, 2026 by admin, never used, ends Jan 1, 2031" in text_of(page)
     [key] = re.findall('name="revoke" value="([^"]*)"', page.text)
-    assert "Revoke the key “Newsletter”?" in text_of(await browser.post("/ui/keys", data={"revoke": key}))
+    assert f"Revoke the key “Newsletter …{ending}”?" in text_of(await browser.post("/ui/keys", data={"revoke": key}))
     assert "Newsletter" in text_of(await browser.get("/ui/keys"))
     assert (await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"})).status_code == 303
     valid, _, revoked = text_of(await browser.get("/ui/keys")).partition("Recently revoked keys")

@@ -55,7 +55,8 @@ async def test_the_page_names_the_links_that_were_just_clicked(
 ) -> None:
     monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
     await stats.record([access_event("cat", 0, clock.at), access_event("dog", 1, clock.at)])
-    assert "Just clicked" not in text_of(await browser.get("/ui/live"))
+    page = text_of(await browser.get("/ui/live"))
+    assert "Just clicked" not in page and "Most clicked today" in page and "dog1" in page
     await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0"), access_event("fox", 3, clock.at)])
     page = text_of(await browser.get("/ui/live"))
     assert "including bots cat2 fox1" in page

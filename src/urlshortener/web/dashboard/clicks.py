@@ -18,7 +18,6 @@ from urlshortener.analytics.dimensions import DIMENSIONS
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.locations import Attribution, Locations
-from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService, Breakdown, Period, Series
 from urlshortener.analytics.time_series import Interval, start_of_day
 from urlshortener.errors import InvalidParameter, NotFound, Unavailable
@@ -32,6 +31,7 @@ _DAY = timedelta(days=1)
 _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 _MAX_POINTS = 100
+_MAX_LINKS_FOR_ALL_TIME = 500  # adding up more would slow down the page
 _MAX_SECONDS = 3.0  # after this time, the page is shown without numbers, and loads them later
 _TOO_OLD = Message("Clicks from this period can no longer be filtered. Choose later dates.")
 
@@ -42,10 +42,19 @@ _MONTH_PATTERN = Message("MMM yyyy")
 
 
 @dataclass(frozen=True, slots=True)
-class Clicks:
-    """The clicks that a view shows. Only `stats` includes bots."""
+class AllTime:
+    """The clicks on some links since they were created."""
 
-    stats: LinkStats | None  # since the link was created; None for several links
+    clicks: int  # by people
+    has_bots: bool
+    last_click_at: datetime | None  # by a person or a bot
+
+
+@dataclass(frozen=True, slots=True)
+class Clicks:
+    """The clicks that a view shows. Bots are not included."""
+
+    all_time: AllTime | None  # None if there are too many links to add up
     period: Period
     before: Period | None  # the period to compare with
     series: Series
@@ -196,17 +205,16 @@ class ClicksReader:
 
     async def _read(self, view: View, subject: str | LinkGroup, period: Period, before: Period | None) -> Clicks:
         interval: Interval = "hour" if period.end - period.start == _DAY and view.value is None else "day"
-        link = subject if isinstance(subject, str) and subject != ALL_LINKS else None
-        series, breakdown, stats, top_links = await asyncio.gather(
+        series, breakdown, all_time, top_links = await asyncio.gather(
             self._read_series(view, subject, interval, period, before),
             self._analytics.breakdown(subject, period),
-            _nothing() if link is None else self._analytics.get(link),
+            self._read_all_time(subject),
             self._top_links(view, subject, period),
         )
         first_day = self._first_day_of_graph(view)
         is_shortened = period.start < first_day
         return Clicks(
-            stats,
+            all_time,
             period,
             before,
             series,
@@ -220,6 +228,17 @@ class ClicksReader:
             self._has_ended(period),
             self._analytics.now(),
             first_day if is_shortened else None,
+        )
+
+    async def _read_all_time(self, subject: str | LinkGroup) -> AllTime | None:
+        codes = subject.codes if isinstance(subject, LinkGroup) else [subject]
+        if subject == ALL_LINKS or len(codes) > _MAX_LINKS_FOR_ALL_TIME:
+            return None
+        links = (await self._analytics.get_many(codes)).values()
+        return AllTime(
+            sum(link.access_count - link.bots for link in links),
+            any(link.bots for link in links),
+            max((link.last_accessed_at for link in links if link.last_accessed_at), default=None),
         )
 
     async def _top_links(self, view: View, subject: str | LinkGroup, period: Period) -> Mapping[str, int]:
@@ -350,10 +369,6 @@ def _by_month(series: Series, zone: tzinfo) -> Series:
         [(series.buckets[part.start][0], sum(counts[part])) for part in parts],
         None if previous is None else [sum(previous[part]) for part in parts],
     )
-
-
-async def _nothing() -> None:
-    """Used where a page has nothing to read."""
 
 
 def _graph_rows(clicks: Clicks, reader_zone: tzinfo) -> Sequence[dict[str, object]]:

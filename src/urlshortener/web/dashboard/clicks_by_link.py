@@ -1,7 +1,9 @@
-"""Writes a CSV table with a row for each link, and a column for each day."""
+"""Writes CSV tables with a column for each day, and a row for each link or for each campaign source."""
 
-from collections.abc import Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterable, AsyncIterator, Iterable, Mapping, Sequence
 from datetime import date
+from typing import NamedTuple
 
 from urlshortener.analytics.access_record import date_of, day_number
 from urlshortener.analytics.link_groups import MAX_LINKS, LinkGroup
@@ -12,12 +14,20 @@ from urlshortener.links.service import LinkService
 from urlshortener.principal import FIRST_SPACE, Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
+from urlshortener.web.dashboard.utm_parameters import source_of
 
 _LINKS_PER_STEP = 20  # so that redirects do not wait for a large table
-_LINK_COLUMNS = ("code", "title", "url", "tags")
+
+_Columns = Mapping[str, Sequence[int]]
 
 
-async def clicks_by_link(
+class ClickedLink(NamedTuple):
+    code: str
+    link: Link | None  # None if it has been deleted
+    by_day: Mapping[int, int]  # clicks by people
+
+
+async def read_links(
     analytics: AnalyticsService,
     links: LinkService,
     principal: Principal,
@@ -25,29 +35,22 @@ async def clicks_by_link(
     *,
     period: Period,
     value: tuple[str, str] | None,
-) -> str:
-    """Return the clicks by people on the links of a group, or on the MAX_LINKS most clicked links, most clicks first.
+) -> AsyncIterator[ClickedLink]:
+    """Yield the links of a group, or the MAX_LINKS most clicked links. Links without clicks are left out.
 
-    Links without clicks are left out, and a deleted link has only its code. A merged month has a single column. If
-    `value` is given, only the clicks with this value of a dimension are counted.
+    If `value` is given, only the clicks with this value of a dimension are counted.
     """
     codes = sorted(group.codes) if group else (await analytics.top_of_period(FIRST_SPACE, period, MAX_LINKS, 0))[0]
-    columns = _time_columns(period, analytics.first_single_day)
-    rows: list[tuple[int, str]] = []
     for start in range(0, len(codes), _LINKS_PER_STEP):
         step = codes[start : start + _LINKS_PER_STEP]
         page = await links.list(principal, len(step), None, LinkFilter(codes=tuple(step)))
         by_code = {link.code: link for link in page.links}
         for code, by_day in (await analytics.clicks_by_link_and_day(step, period, value)).items():
-            counts = [sum(by_day.get(day, 0) for day in days) for days in columns.values()]
-            if total := sum(counts):
-                cells = [*_link_cells(code, by_code.get(code)), *map(str, [total, *counts])]
-                rows.append((total, format_rows([cells])))
-    rows.sort(key=lambda row: row[0], reverse=True)
-    return format_rows([[*_LINK_COLUMNS, "clicks", *columns]]) + "".join(text for _, text in rows)
+            if any(by_day.values()):
+                yield ClickedLink(code, by_code.get(code), by_day)
 
 
-def _time_columns(period: Period, first_single_day: date) -> Mapping[str, Sequence[int]]:
+def time_columns(period: Period, first_single_day: date) -> _Columns:
     """Return the day numbers of each column, by its name: `2026-09` for a merged month, or else `2026-10-01`."""
     columns: dict[str, list[int]] = {}
     for day in period.day_numbers:
@@ -56,6 +59,29 @@ def _time_columns(period: Period, first_single_day: date) -> Mapping[str, Sequen
     return columns
 
 
-def _link_cells(code: str, link: Link | None) -> Sequence[str]:
-    cells = [link.title or "", link.target, ",".join(link.tags)] if link else ["", "", ""]
-    return [escape_formula(cell) for cell in (code, *cells)]
+async def table_by_link(links: AsyncIterable[ClickedLink], columns: _Columns) -> str:
+    """Return a row for each link, most clicks first. A deleted link has only its code."""
+    rows = []
+    async for code, link, by_day in links:
+        cells = [link.title or "", link.target, ",".join(link.tags)] if link else ["", "", ""]
+        rows.append(_row([code, *cells], by_day, columns))
+    return _table(["code", "title", "url", "tags"], rows, columns)
+
+
+async def table_by_source(links: AsyncIterable[ClickedLink], columns: _Columns) -> str:
+    """Return a row for each `utm_source`, most clicks first. It is empty for deleted links and those without one."""
+    sums = defaultdict[str, Counter[int]](Counter)
+    async for _, link, by_day in links:
+        sums[source_of(link) if link else ""].update(by_day)
+    return _table(["utm_source"], (_row([source], by_day, columns) for source, by_day in sums.items()), columns)
+
+
+def _row(cells: Sequence[str], by_day: Mapping[int, int], columns: _Columns) -> tuple[int, str]:
+    """Return the total of a row, and its text."""
+    counts = [sum(by_day.get(day, 0) for day in days) for days in columns.values()]
+    return sum(counts), format_rows([[*map(escape_formula, cells), *map(str, [sum(counts), *counts])]])
+
+
+def _table(names: Sequence[str], rows: Iterable[tuple[int, str]], columns: _Columns) -> str:
+    in_order = sorted(rows, key=lambda row: row[0], reverse=True)
+    return format_rows([[*names, "clicks", *columns]]) + "".join(text for _, text in in_order)

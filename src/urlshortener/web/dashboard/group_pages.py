@@ -22,7 +22,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import ALL_CLICKS, TAGS
 from urlshortener.web.dashboard.clicks import Clicks, ClicksReader, csv_download, format_period, time_limit
-from urlshortener.web.dashboard.clicks_by_link import clicks_by_link
+from urlshortener.web.dashboard.clicks_by_link import read_links, table_by_link, table_by_source, time_columns
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.clicks_view import PERIODS, View
 from urlshortener.web.dashboard.list_view import ListView
@@ -110,20 +110,12 @@ class GroupPages:
 
     async def _show(self, request: Request, principal: Principal, view: View, group: LinkGroup | None) -> Response:
         """Return the page, a CSV file, or only the clicks for a page that is open."""
-        subject, zone = group or ALL_LINKS, reader_zone(request)
-        content, name = request.query_params.get("csv"), group.tag if group else "all"
-        if content == "links":
-            period, _ = self._clicks.periods(view, is_group=group is not None)
-            async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
-                table = await clicks_by_link(
-                    self._analytics, self._links, principal, group, period=period, value=view.value
-                )
-            return csv_download(table, [name, *(view.value or ()), content], period)
-        if content:
-            return await self._clicks.download(view, subject, name, content, zone)
+        if request.query_params.get("csv"):
+            return await self._download(request, principal, view, group)
+        subject = group or ALL_LINKS
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
-        links = {link.code: link for link in await self._find_top_links(principal, clicks)}
-        part = await render_clicks(view, clicks, explanation, zone, links=links)
+        links = await self._find_top_links(principal, clicks)
+        part = await render_clicks(view, clicks, explanation, reader_zone(request), links=links)
         if is_partial(request):
             return refresh(request, part)
         return await render(
@@ -136,9 +128,22 @@ class GroupPages:
             all_links=ListView(),
         )
 
-    async def _find_top_links(self, principal: Principal, clicks: Clicks | None) -> Sequence[Link]:
-        """Return the most clicked links, except deleted ones."""
+    async def _find_top_links(self, principal: Principal, clicks: Clicks | None) -> Mapping[str, Link]:
+        """Return the most clicked links by code, except deleted ones."""
         if not clicks or not clicks.top_links:
-            return []
+            return {}
         codes = tuple(clicks.top_links)
-        return (await self._links.list(principal, len(codes), None, LinkFilter(codes=codes))).links
+        page = await self._links.list(principal, len(codes), None, LinkFilter(codes=codes))
+        return {link.code: link for link in page.links}
+
+    async def _download(self, request: Request, principal: Principal, view: View, group: LinkGroup | None) -> Response:
+        """Send the table that the query parameter `csv` names."""
+        content, name = request.query_params["csv"], group.tag if group else "all"
+        if content not in ("links", "utm_source"):
+            return await self._clicks.download(view, group or ALL_LINKS, name, content, reader_zone(request))
+        period, _ = self._clicks.periods(view, is_group=group is not None)
+        write_table = table_by_link if content == "links" else table_by_source
+        async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
+            clicked = read_links(self._analytics, self._links, principal, group, period=period, value=view.value)
+            table = await write_table(clicked, time_columns(period, self._analytics.first_single_day))
+        return csv_download(table, [name, *(view.value or ()), content], period)

@@ -56,7 +56,8 @@ class KeyPages:
     async def _revoke(self, principal: Principal, key_id: UUID, *, is_confirmed: bool) -> Response:
         key = next((key for key in await self._keys.list(principal) if key.id == key_id), None)
         if key and not is_confirmed:
-            question = Message("Revoke the key “%(name)s”?", name=key.name)
+            name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
+            question = Message("Revoke the key “%(name)s”?", name=name)
             consequence = Message("Programs that use this key will stop working. Its links keep working.")
             return await ask_to_confirm(KEYS, {"revoke": key_id}, question, consequence, Message("Revoke"))
         await self._keys.revoke(principal, key_id)

@@ -138,6 +138,11 @@ class ListView:
         """The URL of this view with some changes. It leads to the first page, unless `after` is given."""
         return _url(HOME, self._parameters({"after": "", **changes}))
 
+    def url_for_page(self, target: str) -> str:
+        """Return the URL of a search for a target without its query, or an empty string if that is too long."""
+        address = target.partition("?")[0]
+        return self.url(q=address) if len(address) <= _MAX_SEARCH_LENGTH else ""
+
     def url_of(self, path: str, **others: object) -> str:
         """Return `path` with a query string that contains the parameters of this view and those in `others`."""
         return _url(path, {**self._parameters({}), **others})

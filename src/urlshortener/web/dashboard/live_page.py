@@ -74,7 +74,7 @@ class LivePage:
             counts=self._counts,
             systems=self._by_name(self._explainer.states()),
             history=self._history,
-            recent_links=self._recent_links.latest() if self._counts and self._counts.is_current else [],
+            recent_links=self._recent_links,
             bars=bars,
             round_up=round_up,
             height=HEIGHT,

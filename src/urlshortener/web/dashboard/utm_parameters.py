@@ -63,12 +63,17 @@ def parameters_of(url: str) -> dict[str, str]:
     return {name: value for name, value in parse_qsl(query) if name in PARAMETERS}
 
 
+def source_of(link: Link) -> str:
+    """Return the `utm_source` of a link's target, or an empty string."""
+    return parameters_of(link.target).get("utm_source", "").strip()
+
+
 def clicks_by_source(clicks: Mapping[str, int], links: Mapping[str, Link]) -> Counter[str | None]:
     """Add up the clicks of links by the `utm_source` of their current targets. Both arguments are by code.
 
     The key is empty for links without a source, and None for codes that are not in `links`.
     """
-    sources = {code: parameters_of(link.target).get("utm_source", "").strip() for code, link in links.items()}
+    sources = {code: source_of(link) for code, link in links.items()}
     totals = Counter[str | None]()
     for code, count in clicks.items():
         totals[sources.get(code)] += count

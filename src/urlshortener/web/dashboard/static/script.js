@@ -52,6 +52,7 @@ async function copyFrom(button, pendingCopy) {
 
 function prepare(root) {
   for (const button of root.querySelectorAll("[data-copy], [data-print], [data-scripted]")) button.hidden = false;
+  for (const button of root.querySelectorAll("[data-share]")) button.hidden = !navigator.share;
   for (const link of root.querySelectorAll("header nav a")) {
     const isParent = location.pathname.startsWith(link.pathname === "/ui" ? "/ui/links/" : `${link.pathname}/`);
     link.ariaCurrent = link.pathname === location.pathname ? "page" : isParent ? "true" : null;
@@ -64,6 +65,8 @@ function prepare(root) {
 document.addEventListener("click", (event) => {
   const button = event.target.closest("[data-copy]");
   if (button) copyFrom(button);
+  const url = event.target.dataset.share;
+  if (url) navigator.share({ url }).catch(() => {}); // the user may cancel
   if (event.target.closest("[data-print]")) print();
   if (event.target.closest("[data-select-none]")) selectNone();
 });
