@@ -61,11 +61,11 @@ class SqlLinkLists:
         conditions = replace(self._conditions(selection), until=until)
         query = ListQuery(_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
         rows, total = await self._list(query)
-        found = [Link(*row[:-1]) for row in rows[:limit]]
+        found = [Link(*row[: len(_COLUMNS)]) for row in rows[:limit]]
         if len(rows) <= limit:
             return LinkPage(found, None, None if after else len(found))
         unique = found[-1].id if sort in (CREATED, CHANGED) else found[-1].code
-        return LinkPage(found, PageCursor(rows[limit - 1][-1], unique), total)
+        return LinkPage(found, PageCursor(rows[limit - 1][len(_COLUMNS)], unique), total)
 
     async def _list(self, query: ListQuery) -> _Found:
         has_filter = replace(query.filter.selection, space=None) != ALL
@@ -91,7 +91,7 @@ class SqlLinkLists:
             return _Found(await self._read_matches(query, conditions, sample))
         # Counting a few matches while sorting them is faster than finding them again for the total.
         rows = await self._read(sorting_statement(query, conditions, is_rare=True, with_total=True))
-        return _Found([row[:-1] for row in rows], rows[0][-1] if rows else 0)
+        return _Found(rows, rows[0].total if rows else 0)
 
     async def _scan_first_links(self, query: ListQuery, sample: FilterSample) -> Rows | None:
         """Check links in the order of the list. Return None if too few of them match to fill the page."""
