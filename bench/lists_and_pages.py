@@ -90,7 +90,7 @@ _ORDERS_AND_TOTALS = {
     "total of a search that matches 1 link in 16": "q=page/a&total=true",
 }
 _SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
-    "a common word and a common letter that no link has both": "/ui?q=unused+i",
+    "a common word and a common letter that never occur together": "/ui?q=unused+i",
     "a tag of 1 link in 4, all without clicks, most clicks": "/ui?tag=unused&sort=clicks",
 }
 _SEARCHES = 400
@@ -231,6 +231,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
         "settings of a link": f"/ui/links/{traffic.code_of(count)}?tab=settings",
         "clicks of a tag": f"/ui/tags/{_TAG}",
+        "a tag with 4,800 links, all time": f"/ui/tags/{_LARGE_TAG}?period=all",
         "clicks of all links": "/ui/clicks",
         "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",
         "total of a tag in the list of tags": f"/ui/tags/{_TAG}?period=30d&total=1",

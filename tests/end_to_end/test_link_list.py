@@ -575,3 +575,16 @@ def test_a_link_can_be_shared_if_the_browser_supports_it(chromium: Browser, syst
         page.reload()
         page.get_by_role("button", name="Share").click()
         assert page.evaluate("window.shared") == page.get_by_role("link", name=code).get_attribute("href")
+
+
+def test_a_corrected_import_shows_its_result_from_the_top(chromium: Browser, system: System) -> None:
+    with new_page(chromium, viewport={"width": 360, "height": 640}) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.locator("#table").fill("\n".join(["url", *(f"{TARGET}{number}" for number in range(11)), "wrong"]))
+        page.locator("form:has(#table) button").first.click()
+        expect(page.locator(".cells .error")).to_be_visible()
+        page.get_by_label("Leads to, row 12").fill(TARGET)
+        expect(page.locator(".cells .error")).to_be_hidden()
+        page.get_by_role("button", name="Create 12 links").click()
+        expect(page.get_by_role("heading", name="12 links created")).to_be_in_viewport()

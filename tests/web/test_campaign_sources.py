@@ -3,12 +3,13 @@
 import csv
 import re
 from collections.abc import Mapping
+from datetime import timedelta
 
 import httpx
 import pytest
 
 from tests.web.conftest import Clock, access_event
-from tests.web.pages import shorten, text_of
+from tests.web.pages import figures, shorten, text_of
 from tests.web.test_clicks_pages import follow
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
@@ -79,3 +80,30 @@ async def test_the_download_has_more_links_than_the_table(
         ["'=1", "3", "3"],
         ["", "2", "2"],
     ]
+
+
+async def test_a_source_without_clicks_is_listed(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_source=radio": 0})
+    assert sources(await browser.get("/ui/tags/sale?period=all")) == [("radio", "0")]
+    await shorten(browser, "https://example.com/?utm_source=mail", code="mail", tags="sale")
+    await stats.record([access_event("mail", 1, clock.at)])
+    page = await browser.get("/ui/tags/sale")
+    assert sources(page) == [("mail", "1"), ("radio", "0")]
+    assert "radio0 0 %" in text_of(page)
+
+
+async def test_all_time_includes_clicks_that_are_too_old_for_a_period(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_source=tv": 0, "utm_source=mail": 2, "utm_source=radio": 1})
+    await stats.record([access_event("link2", 10 + n, clock.at - timedelta(days=400)) for n in range(3)])
+    await stats.record([access_event("link1", 20, clock.at, user_agent="curl/8.0")])
+    page = await browser.get(follow(await browser.get("/ui/tags/sale"), "All time"))
+    assert figures(page) == {"Clicks by people": "6"}
+    assert sources(page) == [("radio", "4"), ("mail", "2"), ("tv", "0")]
+    table = await browser.get(follow(page, "Clicks by campaign source"))
+    assert table.text.split() == ["\ufeffutm_source,clicks", "radio,4", "mail,2", "tv,0"]
+    table = await browser.get(follow(page, "Clicks by link"))
+    assert table.text.split()[1] == "link2,,https://example.com/?utm_source=radio,sale,4"

@@ -23,7 +23,7 @@ from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.links import sql_tags
-from urlshortener.web.dashboard import clicks, clicks_by_link, clicks_view, group_pages
+from urlshortener.web.dashboard import click_tables, clicks, clicks_view, group_pages
 
 REFRESH = {"HX-Request": "true"}
 
@@ -346,7 +346,7 @@ async def test_clicks_can_be_downloaded_by_link_and_day(
     path: str,
     codes: list[str],
 ) -> None:
-    monkeypatch.setattr(clicks_by_link, "_LINKS_PER_STEP", 1)
+    monkeypatch.setattr(click_tables, "_LINKS_PER_STEP", 1)
     await stats.record(
         [access_event("dog", 500, clock.at, via="qr"), access_event("dog", 501, clock.at, user_agent="curl/8")]
     )

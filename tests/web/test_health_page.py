@@ -32,11 +32,11 @@ async def test_the_page_says_that_everything_works(browser: httpx.AsyncClient, f
     assert "Everything works." in text_of(await browser.get("/ui/health"))
 
 
-async def test_the_page_begins_with_whether_clicks_are_missing(
+async def test_the_page_shows_problems_first_and_then_that_no_clicks_are_missing(
     browser: httpx.AsyncClient, findings: list[Finding]
 ) -> None:
     findings += [ok(MISSING_CLICKS, "none"), error("clock", "wrong")]
-    assert "No clicks are missing. Needs attention" in text_of(await browser.get("/ui/health"))
+    assert "Needs attention clock wrong No clicks are missing." in text_of(await browser.get("/ui/health"))
 
 
 async def test_missing_clicks_are_not_denied(browser: httpx.AsyncClient, findings: list[Finding]) -> None:

@@ -11,7 +11,7 @@ from tests.web.pages import SettingsFields, found, save, settings_form, shorten,
 from tests.web.test_clicks_pages import follow
 from urlshortener.principal import ADMIN
 
-CAMPAIGN = "utm_source=poster&utm_campaign=a%20%26%20b"
+CAMPAIGN = "utm_source=poster&utm_campaign=a+%26+b/c"
 
 
 @pytest.mark.parametrize(
@@ -22,6 +22,7 @@ CAMPAIGN = "utm_source=poster&utm_campaign=a%20%26%20b"
         ({"utm_campaign": "ü"}, "https://example.com/old?utm_source=poster&size=2&utm_campaign=%C3%BC#top"),
         ({"utm_source": "", "utm_campaign": ""}, "https://example.com/old?size=2#top"),
         ({"url": "example.com/new", "utm_campaign": ""}, "https://example.com/new?utm_source=poster"),
+        ({"url": "example.com/?utm_id=7"}, "https://example.com/?utm_id=7"),
         ({"url": "example.com/?utm_source=radio"}, "https://example.com/?utm_source=radio"),
         ({"url": "example.com/?utm_source=radio", "utm_term": "x"}, "https://example.com/?utm_source=radio&utm_term=x"),
     ],
@@ -44,12 +45,21 @@ async def test_a_parameter_that_a_field_would_change_stays_in_the_address(
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/new?utm_term=%E9&utm_source=poster"
 
 
-async def test_changing_a_parameter_does_not_undo_a_later_change(browser: httpx.AsyncClient, links: Links) -> None:
+@pytest.mark.parametrize(
+    ("typed", "target"),
+    [
+        ({"utm_term": "x"}, "https://example.com/later?utm_source=radio&utm_term=x"),
+        ({"url": "https://example.com/typed"}, "https://example.com/typed?utm_source=radio"),
+    ],
+)
+async def test_an_outdated_form_changes_only_the_edited_parts_of_the_target(
+    browser: httpx.AsyncClient, links: Links, typed: dict[str, str], target: str
+) -> None:
     await shorten(browser, "https://example.com/old?utm_source=poster", code="cat")
     outdated = await settings_form(browser, "cat")
     await save(browser, "cat", url="https://example.com/later", utm_source="radio")
-    await browser.post("/ui/links/cat", data={**outdated, "utm_term": "x"})
-    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/later?utm_source=radio&utm_term=x"
+    await browser.post("/ui/links/cat", data={**outdated, **typed})
+    assert (await links.service.get(ADMIN, "cat")).target == target
 
 
 @pytest.mark.parametrize("old", ["https://example.com/", "https://example.com/?utm_medium=a+b&size=2"])

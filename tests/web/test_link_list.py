@@ -173,8 +173,14 @@ async def test_a_tag_with_a_quotation_mark_is_found(browser: httpx.AsyncClient) 
 async def test_single_letters_are_searched_for_as_a_phrase(browser: httpx.AsyncClient) -> None:
     for code, title in (("phrase", "Plan Q 3"), ("apart", "3 quiz plans")):
         await shorten(browser, "https://example.com/", code=code, title=title)
-    assert await found(browser, q="q 3") == ["phrase"]
+    for text in ("q 3", "q,  3", '"q" "3"', "q\u30003"):
+        assert await found(browser, q=text) == ["phrase"], text
     assert {*await found(browser, q="plan q 3")} == {"phrase", "apart"}
+
+
+async def test_an_export_is_named_after_its_filter(browser: httpx.AsyncClient) -> None:
+    response = await browser.get("/ui/links.csv", params={"tag": "früh/ling"})
+    assert response.headers["Content-Disposition"] == "attachment; filename*=UTF-8''links_fr%C3%BChling.csv"
 
 
 async def test_an_empty_list_says_what_to_do_next(browser: httpx.AsyncClient) -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from tests.links.stores import migrated_database
 from tests.web.conftest import Clock, access_event
-from tests.web.pages import text_of
+from tests.web.pages import shorten, text_of
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.delayed_clicks import DelayedClicks
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
@@ -54,6 +54,8 @@ async def test_the_page_names_the_links_that_were_just_clicked(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
+    for code in ("cat", "dog", "fox"):
+        await shorten(browser, "https://example.com/", code=code, title=code)
     await stats.record([access_event("cat", 0, clock.at), access_event("dog", 1, clock.at)])
     page = text_of(await browser.get("/ui/live"))
     assert "Just clicked" not in page and "Most clicked today" in page and "dog1" in page
@@ -61,6 +63,8 @@ async def test_the_page_names_the_links_that_were_just_clicked(
     page = text_of(await browser.get("/ui/live"))
     assert "including bots cat2 fox1" in page
     assert "dog" not in page
+    await browser.post("/ui/links/cat", data={"delete": "yes"})
+    assert "including bots fox1" in text_of(await browser.get("/ui/live"))
 
 
 def test_a_link_is_recent_for_a_minute_after_its_click() -> None:

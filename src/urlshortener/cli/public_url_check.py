@@ -101,8 +101,9 @@ def _explain_failure(subject: str, problem: Exception, *, in_cluster: bool) -> F
     reason: str
     match problem:
         case socket.gaierror():
+            description = Message("this server cannot resolve its host name, so short links may not work for visitors")
             advice = Message("Create a DNS record that leads to this machine.")
-            return error(subject, Message("this server cannot resolve its host name"), advice)
+            return error(subject, description, advice)
         case ssl.SSLCertVerificationError():
             advice = Message("Renew it. If that fails, the log of the proxy or of certbot has the reason.")
             description = Message("its certificate is not valid: %(reason)s", reason=problem.verify_message)

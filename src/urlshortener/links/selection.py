@@ -67,8 +67,9 @@ def search_words(text: str) -> tuple[str, ...]:
     unquoted = normalise_search(_PHRASE.sub(" ", text)).split()
     found = [*map(normalise_search, _PHRASE.findall(text)), *(word.strip(",") for word in unquoted)]
     words = sorted(dict.fromkeys(filter(None, found)), key=len, reverse=True)
-    is_phrase = len(words) > 1 and all(len(word) == 1 and word.isascii() for word in words)
-    return tuple(words) if 0 < len(words) <= MAX_WORDS and not is_phrase else (normalise_search(text),)
+    if all(len(word) == 1 and word.isascii() for word in words):
+        return (" ".join(filter(None, found)),)
+    return tuple(words) if len(words) <= MAX_WORDS else (normalise_search(text),)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,4 +86,4 @@ class LinkPage:
 
     links: Sequence[Link]
     next: PageCursor | None
-    total: int | None = None  # the links on all pages; set only if finding this page has counted them
+    total: int | None = None  # the number of matches on all pages, or None if it is unknown

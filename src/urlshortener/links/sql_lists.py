@@ -78,7 +78,9 @@ class SqlLinkLists:
 
         If many links match, the first links of the list fill the page. Otherwise, all matches are found and sorted.
         """
-        sample = await self._sample(query.filter, expands=query.is_sorted or not query.filter.has_single_word)
+        # Expanding a short word takes time. It is only needed to read matches in order, or to combine terms.
+        expand_short_words = query.is_sorted or not query.filter.has_single_word
+        sample = await self._sample(query.filter, expand_short_words=expand_short_words)
         query = replace(query, filter=sample.filter)
         if _is_worth_scanning(query, sample) and (rows := await self._scan_first_links(query, sample)) is not None:
             return _Found(rows)
@@ -175,10 +177,9 @@ class SqlLinkLists:
             return False
         return await self.count(selection.without_terms, _MANY) == _MANY
 
-    async def _sample(self, conditions: FilterConditions, *, expands: bool = True) -> FilterSample:
-        """Without `expands`, a short word can only be looked up on its own, and its matches have no order."""
+    async def _sample(self, conditions: FilterConditions, *, expand_short_words: bool = True) -> FilterSample:
         sampled, expansions = await self._sampled.read(conditions), {}
-        for text in texts_to_expand(conditions, sampled) if expands else ():
+        for text in texts_to_expand(conditions, sampled) if expand_short_words else ():
             if (terms := await self._database.search.expand(text, self._read)) is not None:
                 expansions[text] = terms
         sample = FilterSample.of(replace(conditions, expansions=expansions), sampled)

@@ -5,6 +5,7 @@ Days begin at midnight in the time zone of the service, so that all numbers on t
 
 import asyncio
 import dataclasses
+from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -52,7 +53,7 @@ class AllTime:
 
 @dataclass(frozen=True, slots=True)
 class Clicks:
-    """The clicks that a view shows. Bots are not included."""
+    """The clicks that a view shows. Bots are counted separately, in `breakdown`."""
 
     all_time: AllTime | None  # None if there are too many links to add up
     period: Period
@@ -199,6 +200,14 @@ class ClicksReader:
             clicks, _format_change(clicks, previous), previous, 100 * clicks // max(all_clicks, clicks, 1)
         )
 
+    async def read_totals(self, group: LinkGroup) -> Mapping[str, int]:
+        """Return the clicks by people since the links were created, by code, most clicks first. Raises Unavailable."""
+        async with time_limit(_MAX_SECONDS):
+            links = await self._analytics.get_many(group.codes)
+        clicks = Counter(dict.fromkeys(sorted(group.codes), 0))
+        clicks.update({code: link.access_count - link.bots for code, link in links.items()})
+        return dict(clicks.most_common())
+
     async def explain(self, view: View, code: str | None = None) -> Sequence[str]:
         """Return sentences that explain the clicks, if the view shows them. This also works during an outage."""
         return await self._explainer.describe(code) if view.is_explained else []
@@ -248,7 +257,9 @@ class ClicksReader:
         if view.value:
             return await self._analytics.top_links_by_value(group, *view.value, period, MAX_RANKED_LINKS)
         if group:
-            return await self._analytics.top_links_of(group, period, MAX_RANKED_LINKS)
+            clicks = await self._analytics.top_links_of(group, period, MAX_RANKED_LINKS)
+            is_small = len(group.codes) <= MAX_RANKED_LINKS  # then the links without clicks are listed too
+            return {**clicks, **dict.fromkeys(sorted(group.codes.difference(clicks)), 0)} if is_small else clicks
         return await self._analytics.top_links(period, MAX_RANKED_LINKS)
 
     def _first_day_of_graph(self, view: View) -> date:
@@ -327,10 +338,14 @@ async def time_limit(seconds: float) -> AsyncIterator[None]:
 
 def csv_download(table: str, name_parts: Sequence[str], period: Period | None) -> Response:
     """Send a table as a file. Its name consists of `name_parts` and the dates of the period."""
+    return Response(_BYTE_ORDER_MARK + table, headers=csv_headers(name_parts, period), media_type="text/csv")
+
+
+def csv_headers(name_parts: Sequence[str], period: Period | None = None) -> Mapping[str, str]:
+    """Return the header that names a file like `csv_download`."""
     dates = f"_{period.start}_{period.end - _DAY}" if period else ""
     name = f"{'_'.join(map(_safe_name, name_parts))}{dates}.csv"
-    headers = {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
-    return Response(_BYTE_ORDER_MARK + table, headers=headers, media_type="text/csv")
+    return {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
 
 
 def _format_change(total: int, before: int | None) -> str:

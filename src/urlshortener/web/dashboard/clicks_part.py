@@ -40,6 +40,13 @@ async def render_clicks(
     return part + _version(part)
 
 
+async def render_totals(view: View, total: int, ranking: Mapping[str, int], links: Mapping[str, Link]) -> str:
+    """Like `render_clicks`, for the clicks since the links were created. `ranking` and `links` are by code."""
+    by_source = clicks_by_source(ranking, links)
+    part = await render_text("totals.html", view=view, total=total, ranking=ranking, links=links, by_source=by_source)
+    return part + _version(part)
+
+
 def refresh(request: Request, part: str) -> Response:
     """Respond to a refresh. If the browser already shows this content, the response is empty, and the page stays."""
     shown = request.query_params.get("shown", "")

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import islice
 from typing import Any
 
 from starlette.requests import Request
@@ -11,24 +12,31 @@ from starlette.responses import Response
 
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.link_groups import LinkGroup
-from urlshortener.analytics.service import AnalyticsService
+from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService
 from urlshortener.errors import NotFound
-from urlshortener.links.link import Link
-from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import MAX_TAG_LENGTH, TagSummary, normalise_tag
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import ALL_CLICKS, TAGS
-from urlshortener.web.dashboard.clicks import Clicks, ClicksReader, csv_download, format_period, time_limit
-from urlshortener.web.dashboard.clicks_by_link import read_links, table_by_link, table_by_source, time_columns
-from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
+from urlshortener.web.dashboard.click_tables import (
+    clicked_links,
+    find_links,
+    links_with_totals,
+    table_by_link,
+    table_by_source,
+    time_columns,
+)
+from urlshortener.web.dashboard.clicks import ClicksReader, csv_download, format_period, time_limit
+from urlshortener.web.dashboard.clicks_part import refresh, render_clicks, render_totals
 from urlshortener.web.dashboard.clicks_view import PERIODS, View
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
+_ALL_TIME = "all"  # a period that only the page of a tag has
+_TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the query parameter `csv`
 _TAGS_ON_A_PAGE = 50
 _MAX_DOWNLOAD_SECONDS = 25.0
 
@@ -103,7 +111,9 @@ class GroupPages:
         """Show the clicks on the links with a tag. With the parameter `total`, send cells for the list of tags."""
         group = await self._analytics.find_group(normalise_tag(request.path_params["tag"], "tag"))
         periods = self._clicks.group_periods()
-        view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], periods)
+        view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], [*periods, _ALL_TIME])
+        if view.period == _ALL_TIME:
+            return await self._show_all_time(request, principal, view, group)
         if "total" in request.query_params:
             return await render("tag_total.html", total=await self._clicks.read_total(view, group), group=group)
         return await self._show(request, principal, view, group)
@@ -114,36 +124,42 @@ class GroupPages:
             return await self._download(request, principal, view, group)
         subject = group or ALL_LINKS
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
-        links = await self._find_top_links(principal, clicks)
+        links = await find_links(self._links, principal, clicks.top_links if clicks else ())
         part = await render_clicks(view, clicks, explanation, reader_zone(request), links=links)
+        return await self._respond(request, view, group, part)
+
+    async def _show_all_time(self, request: Request, principal: Principal, view: View, group: LinkGroup) -> Response:
+        """Like `_show`, for the totals of the links with a tag. They have no graph and no breakdowns."""
+        totals = await self._clicks.read_totals(group)
+        if (content := request.query_params.get("csv")) in _TABLES:
+            async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
+                table = await _TABLES[content](links_with_totals(self._links, principal, totals), {})
+            return csv_download(table, [group.tag, content], None)
+        ranking = dict(islice(totals.items(), MAX_RANKED_LINKS))
+        links = await find_links(self._links, principal, ranking)
+        part = await render_totals(replace(view, value=None), sum(totals.values()), ranking, links)
+        return await self._respond(request, view, group, part)
+
+    async def _respond(self, request: Request, view: View, group: LinkGroup | None, part: str) -> Response:
         if is_partial(request):
             return refresh(request, part)
         return await render(
             "group.html",
             clicks=part,
             view=view,
-            periods=self._clicks.group_periods() if group else PERIODS,
+            periods={**self._clicks.group_periods(), _ALL_TIME: Message("All time")} if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None),
             group=group,
             all_links=ListView(),
         )
 
-    async def _find_top_links(self, principal: Principal, clicks: Clicks | None) -> Mapping[str, Link]:
-        """Return the most clicked links by code, except deleted ones."""
-        if not clicks or not clicks.top_links:
-            return {}
-        codes = tuple(clicks.top_links)
-        page = await self._links.list(principal, len(codes), None, LinkFilter(codes=codes))
-        return {link.code: link for link in page.links}
-
     async def _download(self, request: Request, principal: Principal, view: View, group: LinkGroup | None) -> Response:
         """Send the table that the query parameter `csv` names."""
         content, name = request.query_params["csv"], group.tag if group else "all"
-        if content not in ("links", "utm_source"):
+        if content not in _TABLES:
             return await self._clicks.download(view, group or ALL_LINKS, name, content, reader_zone(request))
         period, _ = self._clicks.periods(view, is_group=group is not None)
-        write_table = table_by_link if content == "links" else table_by_source
         async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
-            clicked = read_links(self._analytics, self._links, principal, group, period=period, value=view.value)
-            table = await write_table(clicked, time_columns(period, self._analytics.first_single_day))
+            clicked = clicked_links(self._analytics, self._links, principal, group, period=period, value=view.value)
+            table = await _TABLES[content](clicked, time_columns(period, self._analytics.first_single_day))
         return csv_download(table, [name, *(view.value or ()), content], period)

@@ -15,7 +15,7 @@ from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard.utm_parameters import (
     PARAMETERS,
     add_parameters,
-    parameters_of,
+    keep_campaign,
     set_parameters,
     split_parameters,
 )
@@ -147,14 +147,12 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
     return Change(**values)
 
 
-def _read_target(form: Mapping[str, str], current: str) -> str:
-    """Return the new target. If a pasted URL has campaign parameters, only the edited fields are added to it."""
-    edited = {name: form.get(name, "") for name in PARAMETERS if _is_edited(form, name)}
-    if not _is_edited(form, "url"):
-        return set_parameters(current, edited)
-    url = with_scheme(re.sub("[\r\n]", "", form.get("url", "")))  # a textarea keeps pasted line breaks
-    has_new_parameters = parameters_of(url).keys() - parameters_of(form.get("shown_url", "")).keys()
-    return add_parameters(url, edited if has_new_parameters else form)
+def _read_target(form: Mapping[str, str], target: str) -> str:
+    """Apply the edited address and campaign parameters to the current target."""
+    if _is_edited(form, "url"):
+        url = with_scheme(re.sub("[\r\n]", "", form.get("url", "")))  # a textarea keeps pasted line breaks
+        target = keep_campaign(url, form.get("shown_url", ""), target)
+    return set_parameters(target, {name: form.get(name, "") for name in PARAMETERS if _is_edited(form, name)})
 
 
 def error_messages(error: InvalidRequest | None, fields: Collection[str]) -> dict[str, str]:

@@ -18,6 +18,7 @@ from urlshortener.principal import Principal, Role
 from urlshortener.web.csv_export import export_links
 from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.changes import FailedChange, Undo, message_of
+from urlshortener.web.dashboard.clicks import csv_headers
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import read_counts
 from urlshortener.web.dashboard.link_form import (
@@ -109,7 +110,10 @@ class ListPages:
         selection = view.selection
         if codes := request.query_params.getlist("code"):
             selection = LinkFilter(codes=tuple(codes[:_LINKS_ON_A_PAGE]))
-        return await export_links(self._links, principal, selection, view.sort, origin)
+        response = await export_links(self._links, principal, selection, view.sort, origin)
+        if filters := [name for name in (view.tag, view.domain, view.q, view.state) if name]:
+            response.headers.update(csv_headers(["links", *filters]))
+        return response
 
     async def show_failed_change(self, request: Request, principal: Principal, failed: FailedChange) -> Response:
         """Show the list again after an error, with the same links selected, and everything that was typed."""

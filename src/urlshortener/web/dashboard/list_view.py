@@ -138,7 +138,7 @@ class ListView:
         """The URL of this view with some changes. It leads to the first page, unless `after` is given."""
         return _url(HOME, self._parameters({"after": "", **changes}))
 
-    def url_for_page(self, target: str) -> str:
+    def search_url_for(self, target: str) -> str:
         """Return the URL of a search for a target without its query, or an empty string if that is too long."""
         address = target.partition("?")[0]
         return self.url(q=address) if len(address) <= _MAX_SEARCH_LENGTH else ""

@@ -1,7 +1,7 @@
 """The page "Live": how many clicks are answered, counted and waiting, and the state of each database."""
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -11,13 +11,17 @@ from starlette.responses import Response
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import NotFound, Unavailable
+from urlshortener.links.link import Link
+from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.chart import HEIGHT, bars, round_up
+from urlshortener.web.dashboard.click_tables import find_links
 from urlshortener.web.dashboard.live_history import SHOWN_SECONDS, LiveHistory, RecentLinks
 from urlshortener.web.dashboard.render import reader_zone, render
 
 _KEPT_SECONDS = 0.9  # the page asks every second
+_MAX_LOOKUP_SECONDS = 0.5
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,11 +46,13 @@ class LivePage:
 
     def __init__(
         self,
+        links: LinkService,
         analytics: AnalyticsService,
         explainer: CountExplainer,
         systems: Mapping[str, str],
         now: Callable[[], datetime],
     ) -> None:
+        self._links = links
         self._analytics = analytics
         self._explainer = explainer
         self._systems = systems
@@ -69,12 +75,14 @@ class LivePage:
         if self._reading is None or (self._reading.done() and loop_time - self._read_at > _KEPT_SECONDS):
             self._reading, self._read_at = asyncio.ensure_future(self._read(loop_time)), loop_time
         await asyncio.shield(self._reading)
+        latest = self._recent_links.latest()
         return await render(
             "live.html",
             counts=self._counts,
             systems=self._by_name(self._explainer.states()),
             history=self._history,
-            recent_links=self._recent_links,
+            listed=await self._find_links(principal, dict(latest or self._recent_links.most_clicked())),
+            has_recent_clicks=bool(latest),
             bars=bars,
             round_up=round_up,
             height=HEIGHT,
@@ -89,6 +97,17 @@ class LivePage:
         """
         states = {**self._explainer.states(), "links": "unavailable"}
         return await render("live.html", counts=None, history=None, systems=self._by_name(states))
+
+    async def _find_links(self, principal: Principal, clicks: Mapping[str, int]) -> Sequence[tuple[Link, int]]:
+        """Return the links with their clicks, except deleted ones. The result is empty during an outage."""
+        if not self._counts or not self._counts.is_current:
+            return []
+        try:
+            async with asyncio.timeout(_MAX_LOOKUP_SECONDS):
+                links = await find_links(self._links, principal, clicks)
+        except (TimeoutError, Unavailable):
+            return []
+        return [(links[code], count) for code, count in clicks.items() if code in links]
 
     def _by_name(self, states: Mapping[str, str]) -> Mapping[str, str]:
         return {name: states[key] for key, name in self._systems.items() if key in states}

@@ -75,7 +75,7 @@ def dashboard_routes(
     keys = KeyPages(api_keys, public_url, now)
     people_pages = PeoplePages(people, public_url)
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url)
-    live = LivePage(analytics, explainer, systems, now)
+    live = LivePage(links, analytics, explainer, systems, now)
     account = AccountPage(people, sessions, sign_in)
     routes = [
         language_route(sign_in),

@@ -1,8 +1,9 @@
 """Reads and changes the parameters of a campaign (UTM) in a URL, and finds those that were used recently."""
 
 import asyncio
+import re
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from urllib.parse import parse_qsl, quote, urlencode
 
@@ -22,6 +23,7 @@ PARAMETERS = {
 }
 """The label and an example for each parameter."""
 
+_PLAIN_VALUE = re.compile(r"[^{};]+")
 _SEARCHED_LINKS = 100
 _MAX_CAMPAIGNS = 6
 _MAX_AGE = timedelta(minutes=1)
@@ -58,9 +60,10 @@ class Campaigns:
 
 
 def parameters_of(url: str) -> dict[str, str]:
-    """Return the campaign parameters of a URL."""
+    """Return the campaign parameters of a URL, in the order of PARAMETERS."""
     _, query, _ = _split_at_query(url)
-    return {name: value for name, value in parse_qsl(query) if name in PARAMETERS}
+    values = dict(parse_qsl(query))
+    return {name: values[name] for name in PARAMETERS if name in values}
 
 
 def source_of(link: Link) -> str:
@@ -82,32 +85,56 @@ def clicks_by_source(clicks: Mapping[str, int], links: Mapping[str, Link]) -> Co
 
 def add_parameters(url: str, form: Mapping[str, str]) -> str:
     """Return the URL with the campaign parameters of a form. They replace parameters with the same name."""
-    new = {name: form[name] for name in PARAMETERS if form.get(name)}
-    return set_parameters(url, new) if new and url else url
+    return set_parameters(url, {name: form[name] for name in PARAMETERS if form.get(name)})
 
 
 def set_parameters(url: str, values: Mapping[str, str]) -> str:
     """Replace these parameters of a URL, or remove them if their value is empty. Other parts keep their encoding."""
-    address, query, fragment = _split_at_query(url)
-    parts = [part for part in query.split("&") if part and part.partition("=")[0] not in values]
-    parts += [urlencode({name: value}, quote_via=quote) for name, value in values.items() if value]
-    return f"{address}{'?' if parts else ''}{'&'.join(parts)}{fragment}"
+    parts = [urlencode({name: value}, quote_via=quote) for name, value in values.items() if value]
+    return _replace_parts(url, values, parts)
+
+
+def keep_campaign(url: str, shown_url: str, target: str) -> str:
+    """Add the campaign parameters of a link's target to its new URL, unless that URL has a campaign of its own.
+
+    `shown_url` is what the user has edited. Its parameters are not added, because the user has kept or deleted them.
+    """
+    shown = _campaign_parts(shown_url)
+    if any(part not in shown for part in _campaign_parts(url)):
+        return url
+    return _replace_parts(url, (), [part for part in _campaign_parts(target) if part not in shown])
 
 
 def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
     """Return a URL without its campaign parameters, and these parameters.
 
-    A parameter stays in the URL if it is repeated, or if a form would change it, for example its encoding.
+    A parameter stays in the URL if it is repeated, or if a form could change its meaning, as with `{placeholders}`.
     """
+    parts = [part.partition("=") for part in _campaign_parts(url)]
+    counts = Counter(name for name, _, _ in parts)
+    plain = {name for name, _, encoded in parts if counts[name] == 1 and _PLAIN_VALUE.fullmatch(encoded)}
+    found = {name: value for name, value in parameters_of(url).items() if name in plain and _fits_field(value)}
+    return _replace_parts(url, found, []), found
+
+
+def _fits_field(value: str) -> bool:
+    is_utf8 = "\N{REPLACEMENT CHARACTER}" not in value
+    return is_utf8 and value.isprintable() and value == value.strip()
+
+
+def _campaign_parts(url: str) -> Sequence[str]:
+    """Return the `utm_*` parts of the query of a URL, without decoding them."""
     _, query, _ = _split_at_query(url)
-    parts = query.replace("+", "%20").split("&")
-    counts = Counter(name for name, _ in parse_qsl(query, keep_blank_values=True))
-    found = {
-        name: value
-        for name, value in parameters_of(url).items()
-        if counts[name] == 1 and urlencode({name: " ".join(value.split())}, quote_via=quote) in parts
-    }
-    return set_parameters(url, dict.fromkeys(found, "")) if found else url, found
+    return [part for part in query.split("&") if part.startswith("utm_")]
+
+
+def _replace_parts(url: str, names: Collection[str], new_parts: Sequence[str]) -> str:
+    """Remove the parameters with these names, and append new ones. An empty URL stays empty."""
+    if not url or not (names or new_parts):
+        return url
+    address, query, fragment = _split_at_query(url)
+    parts = [*(part for part in query.split("&") if part and part.partition("=")[0] not in names), *new_parts]
+    return f"{address}{'?' if parts else ''}{'&'.join(parts)}{fragment}"
 
 
 def _split_at_query(url: str) -> tuple[str, str, str]:

@@ -314,6 +314,18 @@ for (const name of ["dragover", "drop"]) {
   });
 }
 
+// The table of an import keeps its position while it is corrected. The page after it begins at the top.
+document.addEventListener("htmx:afterSettle", ({ detail }) => {
+  if (detail.requestConfig?.elt.matches("form:has(.cells)") && !document.querySelector(".cells")) scrollTo(0, 0);
+});
+
+// The error of a cell no longer applies after it is edited.
+document.addEventListener("input", ({ target }) => {
+  if (!target.matches(".cells [aria-invalid]")) return;
+  for (const name of ["aria-invalid", "aria-describedby"]) target.removeAttribute(name);
+  target.nextElementSibling.style.visibility = "hidden"; // without moving the next rows
+});
+
 // Links to a field focus it. Without a fragment in the URL, the browser also focuses fields with an error later.
 document.addEventListener("click", (event) => {
   const link = event.target.closest("a[href^='#']");
@@ -468,30 +480,27 @@ document.addEventListener("submit", (event) => {
 }, true);
 
 const splitAtQuery = (url) => url.trim().match(/^([^?#]*)\??([^#]*)(.*)$/s).slice(1);
-const hasParameter = (url, name) => Boolean(new URLSearchParams(splitAtQuery(url)[1]).get(name));
+const campaignParts = (url) => splitAtQuery(url)[1].split("&").filter((part) => part.startsWith("utm_"));
 
-// Return the UTM fields that are added to the URL. A pasted URL with its own parameters replaces the saved values.
-function addedParameters(form) {
-  const { url } = form.elements;
-  const fields = [...form.querySelectorAll("[name^=utm_]")];
-  const isReplaced = fields.some(({ name }) => hasParameter(url.value, name) && !hasParameter(savedField(url)?.value ?? "", name));
-  return fields.filter((field) => field.value.trim() && !(isReplaced && field.value === savedField(field)?.value));
-}
-
-// Show where the link will lead. The service builds the same URL, see link_form.py.
+// Show where the link will lead. The service builds an equivalent URL, see link_form.py.
 function showTarget(form) {
-  const output = form.querySelector("[data-target]");
-  const added = addedParameters(form);
-  const [address, query, fragment] = splitAtQuery(form.elements.url.value);
+  const { url } = form.elements;
+  const filled = [...form.querySelectorAll("[name^=utm_]")].filter((field) => field.value.trim());
+  // A pasted URL with a campaign of its own replaces the saved values.
+  const shown = campaignParts(savedField(url)?.value ?? "");
+  const hasCampaign = campaignParts(url.value).some((part) => !shown.includes(part));
+  const added = filled.filter((field) => !hasCampaign || field.value !== savedField(field)?.value);
+  for (const field of filled) field.classList.toggle("replaced", !added.includes(field));
+  const [address, query, fragment] = splitAtQuery(url.value);
   const kept = query.split("&").filter((part) => part && !added.some((field) => field.name === part.split("=")[0]));
   const parameters = added.map((field) => `${field.name}=${encodeURIComponent(field.value.trim())}`);
+  const output = form.querySelector("[data-target]");
   output.textContent = `${address}?${[...kept, ...parameters].join("&")}${fragment}`;
-  output.parentElement.hidden = !address || ![...form.querySelectorAll("[name^=utm_]")].some((field) => field.value.trim());
+  output.parentElement.hidden = !filled.length || !address;
 }
 
-document.addEventListener("input", (event) => {
-  const form = event.target.form;
-  if (form?.querySelector("[data-target]")) showTarget(form);
+document.addEventListener("input", ({ target }) => {
+  if (target.matches("#url, [name^=utm_]") && target.form?.querySelector("[data-target]")) showTarget(target.form);
 });
 
 // The field for the target wraps a long URL, but Enter saves it as in the other fields.

@@ -1,7 +1,7 @@
 """Writes CSV tables with a column for each day, and a row for each link or for each campaign source."""
 
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterable, AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterable, AsyncIterator, Collection, Iterable, Mapping, Sequence
 from datetime import date
 from typing import NamedTuple
 
@@ -24,10 +24,11 @@ _Columns = Mapping[str, Sequence[int]]
 class ClickedLink(NamedTuple):
     code: str
     link: Link | None  # None if it has been deleted
-    by_day: Mapping[int, int]  # clicks by people
+    clicks: int  # by people
+    by_day: Mapping[int, int]
 
 
-async def read_links(
+async def clicked_links(
     analytics: AnalyticsService,
     links: LinkService,
     principal: Principal,
@@ -41,13 +42,33 @@ async def read_links(
     If `value` is given, only the clicks with this value of a dimension are counted.
     """
     codes = sorted(group.codes) if group else (await analytics.top_of_period(FIRST_SPACE, period, MAX_LINKS, 0))[0]
-    for start in range(0, len(codes), _LINKS_PER_STEP):
-        step = codes[start : start + _LINKS_PER_STEP]
-        page = await links.list(principal, len(step), None, LinkFilter(codes=tuple(step)))
-        by_code = {link.code: link for link in page.links}
+    for step in _steps(codes):
+        by_code = await find_links(links, principal, step)
         for code, by_day in (await analytics.clicks_by_link_and_day(step, period, value)).items():
-            if any(by_day.values()):
-                yield ClickedLink(code, by_code.get(code), by_day)
+            if clicks := sum(by_day.values()):
+                yield ClickedLink(code, by_code.get(code), clicks, by_day)
+
+
+async def links_with_totals(
+    links: LinkService, principal: Principal, totals: Mapping[str, int]
+) -> AsyncIterator[ClickedLink]:
+    """Yield the links with these codes, for a table without columns for days."""
+    for step in _steps(list(totals)):
+        by_code = await find_links(links, principal, step)
+        for code in step:
+            yield ClickedLink(code, by_code.get(code), totals[code], {})
+
+
+async def find_links(links: LinkService, principal: Principal, codes: Collection[str]) -> Mapping[str, Link]:
+    """Return a few links by code, except deleted ones."""
+    if not codes:
+        return {}
+    page = await links.list(principal, len(codes), None, LinkFilter(codes=tuple(codes)))
+    return {link.code: link for link in page.links}
+
+
+def _steps(codes: Sequence[str]) -> Iterable[Sequence[str]]:
+    return (codes[start : start + _LINKS_PER_STEP] for start in range(0, len(codes), _LINKS_PER_STEP))
 
 
 def time_columns(period: Period, first_single_day: date) -> _Columns:
@@ -62,24 +83,27 @@ def time_columns(period: Period, first_single_day: date) -> _Columns:
 async def table_by_link(links: AsyncIterable[ClickedLink], columns: _Columns) -> str:
     """Return a row for each link, most clicks first. A deleted link has only its code."""
     rows = []
-    async for code, link, by_day in links:
+    async for code, link, clicks, by_day in links:
         cells = [link.title or "", link.target, ",".join(link.tags)] if link else ["", "", ""]
-        rows.append(_row([code, *cells], by_day, columns))
+        rows.append(_row([code, *cells], clicks, by_day, columns))
     return _table(["code", "title", "url", "tags"], rows, columns)
 
 
 async def table_by_source(links: AsyncIterable[ClickedLink], columns: _Columns) -> str:
-    """Return a row for each `utm_source`, most clicks first. It is empty for deleted links and those without one."""
-    sums = defaultdict[str, Counter[int]](Counter)
-    async for _, link, by_day in links:
-        sums[source_of(link) if link else ""].update(by_day)
-    return _table(["utm_source"], (_row([source], by_day, columns) for source, by_day in sums.items()), columns)
+    """Return a row for each `utm_source`, most clicks first. Deleted links count as having no source."""
+    totals, by_source = Counter[str](), defaultdict[str, Counter[int]](Counter)
+    async for _, link, clicks, by_day in links:
+        source = source_of(link) if link else ""
+        totals[source] += clicks
+        by_source[source].update(by_day)
+    rows = (_row([source], clicks, by_source[source], columns) for source, clicks in totals.items())
+    return _table(["utm_source"], rows, columns)
 
 
-def _row(cells: Sequence[str], by_day: Mapping[int, int], columns: _Columns) -> tuple[int, str]:
-    """Return the total of a row, and its text."""
+def _row(cells: Sequence[str], clicks: int, by_day: Mapping[int, int], columns: _Columns) -> tuple[int, str]:
+    """Return the number by which a row is sorted, and its text."""
     counts = [sum(by_day.get(day, 0) for day in days) for days in columns.values()]
-    return sum(counts), format_rows([[*map(escape_formula, cells), *map(str, [sum(counts), *counts])]])
+    return clicks, format_rows([[*map(escape_formula, cells), *map(str, [clicks, *counts])]])
 
 
 def _table(names: Sequence[str], rows: Iterable[tuple[int, str]], columns: _Columns) -> str:
