@@ -555,9 +555,9 @@ def test_only_actions_that_change_the_selected_links_are_offered(chromium: Brows
     with new_page(chromium) as page:
         rows = open_list(page, system, 2)
         disable, enable = (page.get_by_role("button", name=name, exact=True) for name in ("Disable", "Enable"))
-        rows.first.get_by_role("checkbox").check()
+        rows.first.get_by_role("link").first.press("d")  # only selects the link
         expect(enable).to_be_hidden()
-        disable.click()
+        page.keyboard.press("d")
         expect(enable).to_be_visible()
         expect(disable).to_be_hidden()
         rows.nth(1).get_by_role("checkbox").check()

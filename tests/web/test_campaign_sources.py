@@ -92,6 +92,7 @@ async def test_a_source_without_clicks_is_listed(
     page = await browser.get("/ui/tags/sale")
     assert sources(page) == [("mail", "1"), ("radio", "0")]
     assert "radio0 0 %" in text_of(page)
+    assert "\nradio,0," in (await browser.get("/ui/tags/sale?csv=utm_source")).text
 
 
 async def test_all_time_includes_clicks_that_are_too_old_for_a_period(
@@ -102,6 +103,8 @@ async def test_all_time_includes_clicks_that_are_too_old_for_a_period(
     await stats.record([access_event("link1", 20, clock.at, user_agent="curl/8.0")])
     page = await browser.get(follow(await browser.get("/ui/tags/sale"), "All time"))
     assert figures(page) == {"Clicks by people": "6"}
+    assert follow(page, "/link2") == "/ui/links/link2?period=12m"
+    assert (await browser.get("/ui/tags/sale?period=all&csv=country")).status_code == 404
     assert sources(page) == [("radio", "4"), ("mail", "2"), ("tv", "0")]
     table = await browser.get(follow(page, "Clicks by campaign source"))
     assert table.text.split() == ["\ufeffutm_source,clicks", "radio,4", "mail,2", "tv,0"]

@@ -32,11 +32,10 @@ async def test_the_page_says_that_everything_works(browser: httpx.AsyncClient, f
     assert "Everything works." in text_of(await browser.get("/ui/health"))
 
 
-async def test_the_page_shows_problems_first_and_then_that_no_clicks_are_missing(
-    browser: httpx.AsyncClient, findings: list[Finding]
-) -> None:
+async def test_the_page_begins_with_a_summary(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings += [ok(MISSING_CLICKS, "none"), error("clock", "wrong")]
-    assert "Needs attention clock wrong No clicks are missing." in text_of(await browser.get("/ui/health"))
+    page = text_of(await browser.get("/ui/health"))
+    assert "1 check passed. 1 check failed. No clicks are missing. Needs attention" in page
 
 
 async def test_missing_clicks_are_not_denied(browser: httpx.AsyncClient, findings: list[Finding]) -> None:

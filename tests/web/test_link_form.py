@@ -22,7 +22,8 @@ CAMPAIGN = "utm_source=poster&utm_campaign=a+%26+b/c"
         ({"utm_campaign": "ü"}, "https://example.com/old?utm_source=poster&size=2&utm_campaign=%C3%BC#top"),
         ({"utm_source": "", "utm_campaign": ""}, "https://example.com/old?size=2#top"),
         ({"url": "example.com/new", "utm_campaign": ""}, "https://example.com/new?utm_source=poster"),
-        ({"url": "example.com/?utm_id=7"}, "https://example.com/?utm_id=7"),
+        ({"url": "example.com/?utm_id=7"}, f"https://example.com/?utm_id=7&{CAMPAIGN}"),
+        ({"url": "example.com/?utm_source=radio", "utm_source": ""}, "https://example.com/?utm_source=radio"),
         ({"url": "example.com/?utm_source=radio"}, "https://example.com/?utm_source=radio"),
         ({"url": "example.com/?utm_source=radio", "utm_term": "x"}, "https://example.com/?utm_source=radio&utm_term=x"),
     ],
@@ -41,8 +42,8 @@ async def test_a_parameter_that_a_field_would_change_stays_in_the_address(
     await shorten(browser, "https://example.com/old?utm_source=poster&utm_term=%E9", code="cat")
     form = await settings_form(browser, "cat")
     assert (form["url"], form["utm_source"], form["utm_term"]) == ("https://example.com/old?utm_term=%E9", "poster", "")
-    await save(browser, "cat", url=form["url"].replace("old", "new"))
-    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/new?utm_term=%E9&utm_source=poster"
+    await save(browser, "cat", url="https://example.com/new?utm_term={term}")
+    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/new?utm_term={term}&utm_source=poster"
 
 
 @pytest.mark.parametrize(
@@ -68,7 +69,9 @@ async def test_a_restored_target_gets_no_parameters_of_the_current_one(
 ) -> None:
     await shorten(browser, old, code="cat")
     await save(browser, "cat", url="https://example.com/?utm_source=evil")
-    await browser.post("/ui/links/cat", data=await settings_form(browser, "cat", restore="2"))
+    form = await settings_form(browser, "cat", restore="2")
+    await save(browser, "cat", utm_term="later")
+    await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == old
 
 
@@ -145,6 +148,13 @@ async def test_a_link_leads_to_the_links_of_other_channels(browser: httpx.AsyncC
         await shorten(browser, f"https://example.com/{page}?utm_source={code}", code=code)
     url = httpx.URL(follow(await browser.get("/ui/links/poster"), "Search for this URL without its parameters"))
     assert {*await found(browser, **url.params)} == {"poster", "flyer"}
+
+
+async def test_the_form_for_a_similar_link_shows_the_field_for_its_code(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    opened = re.compile(r"<details open>\s*<summary>Choose the short link")
+    assert opened.search((await browser.get("/ui?like=cat")).text)
+    assert not opened.search((await browser.get("/ui")).text)
 
 
 async def test_a_similar_link_keeps_the_title_unless_it_names_the_source(browser: httpx.AsyncClient) -> None:

@@ -61,10 +61,10 @@ async def test_the_page_names_the_links_that_were_just_clicked(
     assert "Just clicked" not in page and "Most clicked today" in page and "dog1" in page
     await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0"), access_event("fox", 3, clock.at)])
     page = text_of(await browser.get("/ui/live"))
-    assert "including bots cat2 fox1" in page
+    assert "Clicks today cat2 fox1" in page
     assert "dog" not in page
     await browser.post("/ui/links/cat", data={"delete": "yes"})
-    assert "including bots fox1" in text_of(await browser.get("/ui/live"))
+    assert "Clicks today fox1" in text_of(await browser.get("/ui/live"))
 
 
 def test_a_link_is_recent_for_a_minute_after_its_click() -> None:

@@ -67,7 +67,7 @@ def search_words(text: str) -> tuple[str, ...]:
     unquoted = normalise_search(_PHRASE.sub(" ", text)).split()
     found = [*map(normalise_search, _PHRASE.findall(text)), *(word.strip(",") for word in unquoted)]
     words = sorted(dict.fromkeys(filter(None, found)), key=len, reverse=True)
-    if all(len(word) == 1 and word.isascii() for word in words):
+    if all(len(word) == 1 and word.isascii() for word in words):  # also if there are no words
         return (" ".join(filter(None, found)),)
     return tuple(words) if len(words) <= MAX_WORDS else (normalise_search(text),)
 

@@ -1,7 +1,7 @@
-"""Writes CSV tables with a column for each day, and a row for each link or for each campaign source."""
+"""Writes CSV tables of clicks, in total and by day, with a row for each link or for each campaign source."""
 
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterable, AsyncIterator, Collection, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterable, AsyncIterator, Iterable, Mapping, Sequence
 from datetime import date
 from typing import NamedTuple
 
@@ -9,11 +9,11 @@ from urlshortener.analytics.access_record import date_of, day_number
 from urlshortener.analytics.link_groups import MAX_LINKS, LinkGroup
 from urlshortener.analytics.service import AnalyticsService, Period
 from urlshortener.links.link import Link
-from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.principal import FIRST_SPACE, Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
+from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.utm_parameters import source_of
 
 _LINKS_PER_STEP = 20  # so that redirects do not wait for a large table
@@ -37,15 +37,16 @@ async def clicked_links(
     period: Period,
     value: tuple[str, str] | None,
 ) -> AsyncIterator[ClickedLink]:
-    """Yield the links of a group, or the MAX_LINKS most clicked links. Links without clicks are left out.
+    """Yield the links of a group, or the MAX_LINKS most clicked links.
 
-    If `value` is given, only the clicks with this value of a dimension are counted.
+    If `value` is given, only the clicks with this value of a dimension are counted. Links without clicks are left
+    out, except those of a group without such a filter.
     """
     codes = sorted(group.codes) if group else (await analytics.top_of_period(FIRST_SPACE, period, MAX_LINKS, 0))[0]
     for step in _steps(codes):
         by_code = await find_links(links, principal, step)
         for code, by_day in (await analytics.clicks_by_link_and_day(step, period, value)).items():
-            if clicks := sum(by_day.values()):
+            if (clicks := sum(by_day.values())) or (group and not value):
                 yield ClickedLink(code, by_code.get(code), clicks, by_day)
 
 
@@ -57,14 +58,6 @@ async def links_with_totals(
         by_code = await find_links(links, principal, step)
         for code in step:
             yield ClickedLink(code, by_code.get(code), totals[code], {})
-
-
-async def find_links(links: LinkService, principal: Principal, codes: Collection[str]) -> Mapping[str, Link]:
-    """Return a few links by code, except deleted ones."""
-    if not codes:
-        return {}
-    page = await links.list(principal, len(codes), None, LinkFilter(codes=tuple(codes)))
-    return {link.code: link for link in page.links}
 
 
 def _steps(codes: Sequence[str]) -> Iterable[Sequence[str]]:

@@ -200,7 +200,7 @@ class ClicksReader:
             clicks, _format_change(clicks, previous), previous, 100 * clicks // max(all_clicks, clicks, 1)
         )
 
-    async def read_totals(self, group: LinkGroup) -> Mapping[str, int]:
+    async def read_all_time_by_link(self, group: LinkGroup) -> Mapping[str, int]:
         """Return the clicks by people since the links were created, by code, most clicks first. Raises Unavailable."""
         async with time_limit(_MAX_SECONDS):
             links = await self._analytics.get_many(group.codes)
@@ -342,9 +342,9 @@ def csv_download(table: str, name_parts: Sequence[str], period: Period | None) -
 
 
 def csv_headers(name_parts: Sequence[str], period: Period | None = None) -> Mapping[str, str]:
-    """Return the header that names a file like `csv_download`."""
+    """Return the Content-Disposition header for a CSV file."""
     dates = f"_{period.start}_{period.end - _DAY}" if period else ""
-    name = f"{'_'.join(map(_safe_name, name_parts))}{dates}.csv"
+    name = f"{'_'.join(filter(None, map(_safe_name, name_parts)))}{dates}.csv"
     return {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
 
 

@@ -54,7 +54,7 @@ class View:
     """What a page shows. It is encoded in the URL, so that a view can be shared."""
 
     path: str  # of the page
-    period: str  # a key of PERIODS; empty if `dates` is set
+    period: str  # a key of PERIODS, or `all` for a tag; empty if `dates` is set
     dates: tuple[date, date] | None = None  # the first and the last day
     value: tuple[str, str] | None = None  # a dimension and a value: show only clicks with this value
     is_explained: bool = False

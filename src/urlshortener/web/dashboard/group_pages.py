@@ -22,7 +22,6 @@ from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import ALL_CLICKS, TAGS
 from urlshortener.web.dashboard.click_tables import (
     clicked_links,
-    find_links,
     links_with_totals,
     table_by_link,
     table_by_source,
@@ -31,6 +30,7 @@ from urlshortener.web.dashboard.click_tables import (
 from urlshortener.web.dashboard.clicks import ClicksReader, csv_download, format_period, time_limit
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks, render_totals
 from urlshortener.web.dashboard.clicks_view import PERIODS, View
+from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
@@ -113,7 +113,7 @@ class GroupPages:
         periods = self._clicks.group_periods()
         view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], [*periods, _ALL_TIME])
         if view.period == _ALL_TIME:
-            return await self._show_all_time(request, principal, view, group)
+            return await self._show_all_time(request, principal, replace(view, value=None), group)
         if "total" in request.query_params:
             return await render("tag_total.html", total=await self._clicks.read_total(view, group), group=group)
         return await self._show(request, principal, view, group)
@@ -130,14 +130,16 @@ class GroupPages:
 
     async def _show_all_time(self, request: Request, principal: Principal, view: View, group: LinkGroup) -> Response:
         """Like `_show`, for the totals of the links with a tag. They have no graph and no breakdowns."""
-        totals = await self._clicks.read_totals(group)
-        if (content := request.query_params.get("csv")) in _TABLES:
+        totals = await self._clicks.read_all_time_by_link(group)
+        if content := request.query_params.get("csv"):
+            if content not in _TABLES:
+                raise NotFound(Message("There is no such table."))
             async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
                 table = await _TABLES[content](links_with_totals(self._links, principal, totals), {})
             return csv_download(table, [group.tag, content], None)
         ranking = dict(islice(totals.items(), MAX_RANKED_LINKS))
         links = await find_links(self._links, principal, ranking)
-        part = await render_totals(replace(view, value=None), sum(totals.values()), ranking, links)
+        part = await render_totals(view, sum(totals.values()), ranking, links)
         return await self._respond(request, view, group, part)
 
     async def _respond(self, request: Request, view: View, group: LinkGroup | None, part: str) -> Response:

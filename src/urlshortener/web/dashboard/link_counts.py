@@ -1,4 +1,4 @@
-"""Reads the click counts that the list of links shows."""
+"""Reads the click counts for a list of links, and the links for a ranking of counts."""
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
@@ -8,6 +8,10 @@ from datetime import datetime
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import Unavailable
+from urlshortener.links.link import Link
+from urlshortener.links.selection import LinkFilter
+from urlshortener.links.service import LinkService
+from urlshortener.principal import Principal
 
 _MAX_SECONDS = 1.0  # afterwards, the list appears without the counts
 _HEIGHT = 20
@@ -69,3 +73,11 @@ def sparkline(counts: Sequence[int]) -> str:
         if heights[position - 1 : position + 2] != [height] * 3  # a horizontal line needs only its ends
     )
     return f"M-1 {_HEIGHT + 2}V{heights[0]}{line}H{len(counts)}V{_HEIGHT + 2}z"
+
+
+async def find_links(links: LinkService, principal: Principal, codes: Collection[str]) -> Mapping[str, Link]:
+    """Return the links in a ranking by code, except deleted ones."""
+    if not codes:
+        return {}
+    page = await links.list(principal, len(codes), None, LinkFilter(codes=tuple(codes)))
+    return {link.code: link for link in page.links}

@@ -86,6 +86,7 @@ def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]
     title = " ".join((link.title or "").splitlines())
     end = link.expires_at if link.expires_at and link.expires_at > now else None
     return {
+        "is_similar": "yes",
         "url": url,
         "expires_at": _time_fields("expires_at", end, zone)["expires_at"],
         "title": "" if source and _has_word(title, source) else title,
@@ -149,10 +150,14 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
 
 def _read_target(form: Mapping[str, str], target: str) -> str:
     """Apply the edited address and campaign parameters to the current target."""
-    if _is_edited(form, "url"):
-        url = with_scheme(re.sub("[\r\n]", "", form.get("url", "")))  # a textarea keeps pasted line breaks
-        target = keep_campaign(url, form.get("shown_url", ""), target)
-    return set_parameters(target, {name: form.get(name, "") for name in PARAMETERS if _is_edited(form, name)})
+    edited = {name: form.get(name, "") for name in PARAMETERS if _is_edited(form, name)}
+    target = set_parameters(target, edited)
+    if not _is_edited(form, "url"):
+        return target
+    url = with_scheme(re.sub("[\r\n]", "", form.get("url", "")))  # a textarea keeps pasted line breaks
+    if any(form.get(f"shown_{name}") for name in PARAMETERS):  # otherwise, the address was the whole target
+        url = keep_campaign(url, form.get("shown_url", ""), target)
+    return add_parameters(url, edited)
 
 
 def error_messages(error: InvalidRequest | None, fields: Collection[str]) -> dict[str, str]:

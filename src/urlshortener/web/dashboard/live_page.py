@@ -16,7 +16,7 @@ from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.chart import HEIGHT, bars, round_up
-from urlshortener.web.dashboard.click_tables import find_links
+from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.live_history import SHOWN_SECONDS, LiveHistory, RecentLinks
 from urlshortener.web.dashboard.render import reader_zone, render
 

@@ -23,7 +23,7 @@ PARAMETERS = {
 }
 """The label and an example for each parameter."""
 
-_PLAIN_VALUE = re.compile(r"[^{};]+")
+_PLAIN = re.compile(r"[^{};]+")  # a form would escape these characters
 _SEARCHED_LINKS = 100
 _MAX_CAMPAIGNS = 6
 _MAX_AGE = timedelta(minutes=1)
@@ -97,12 +97,14 @@ def set_parameters(url: str, values: Mapping[str, str]) -> str:
 def keep_campaign(url: str, shown_url: str, target: str) -> str:
     """Add the campaign parameters of a link's target to its new URL, unless that URL has a campaign of its own.
 
-    `shown_url` is what the user has edited. Its parameters are not added, because the user has kept or deleted them.
+    `shown_url` is the address that the form showed before the edit. Its parameters are not added, because the user has
+    kept, changed or deleted them.
     """
-    shown = _campaign_parts(shown_url)
-    if any(part not in shown for part in _campaign_parts(url)):
+    shown = _campaign_parts(shown_url).keys()
+    if parameters_of(url).keys() - shown:
         return url
-    return _replace_parts(url, (), [part for part in _campaign_parts(target) if part not in shown])
+    kept = {name: parts for name, parts in _campaign_parts(target).items() if name not in shown}
+    return _replace_parts(url, kept, [part for parts in kept.values() for part in parts])
 
 
 def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
@@ -110,9 +112,7 @@ def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
 
     A parameter stays in the URL if it is repeated, or if a form could change its meaning, as with `{placeholders}`.
     """
-    parts = [part.partition("=") for part in _campaign_parts(url)]
-    counts = Counter(name for name, _, _ in parts)
-    plain = {name for name, _, encoded in parts if counts[name] == 1 and _PLAIN_VALUE.fullmatch(encoded)}
+    plain = {name for name, parts in _campaign_parts(url).items() if len(parts) == 1 and _PLAIN.fullmatch(parts[0])}
     found = {name: value for name, value in parameters_of(url).items() if name in plain and _fits_field(value)}
     return _replace_parts(url, found, []), found
 
@@ -122,10 +122,14 @@ def _fits_field(value: str) -> bool:
     return is_utf8 and value.isprintable() and value == value.strip()
 
 
-def _campaign_parts(url: str) -> Sequence[str]:
-    """Return the `utm_*` parts of the query of a URL, without decoding them."""
+def _campaign_parts(url: str) -> Mapping[str, Sequence[str]]:
+    """Return the `utm_*` parts of the query of a URL by name, without decoding them."""
     _, query, _ = _split_at_query(url)
-    return [part for part in query.split("&") if part.startswith("utm_")]
+    parts: dict[str, list[str]] = {}
+    for part in query.split("&"):
+        if part.startswith("utm_"):
+            parts.setdefault(part.partition("=")[0], []).append(part)
+    return parts
 
 
 def _replace_parts(url: str, names: Collection[str], new_parts: Sequence[str]) -> str:

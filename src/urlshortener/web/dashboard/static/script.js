@@ -480,15 +480,16 @@ document.addEventListener("submit", (event) => {
 }, true);
 
 const splitAtQuery = (url) => url.trim().match(/^([^?#]*)\??([^#]*)(.*)$/s).slice(1);
-const campaignParts = (url) => splitAtQuery(url)[1].split("&").filter((part) => part.startsWith("utm_"));
+const parametersOf = (url) => new URLSearchParams(splitAtQuery(url)[1]);
 
 // Show where the link will lead. The service builds an equivalent URL, see link_form.py.
 function showTarget(form) {
   const { url } = form.elements;
-  const filled = [...form.querySelectorAll("[name^=utm_]")].filter((field) => field.value.trim());
+  const fields = [...form.querySelectorAll("[name^=utm_]")];
+  const filled = fields.filter((field) => field.value.trim());
   // A pasted URL with a campaign of its own replaces the saved values.
-  const shown = campaignParts(savedField(url)?.value ?? "");
-  const hasCampaign = campaignParts(url.value).some((part) => !shown.includes(part));
+  const shown = parametersOf(savedField(url)?.value ?? "");
+  const hasCampaign = fields.some(({ name }) => parametersOf(url.value).get(name) && !shown.has(name));
   const added = filled.filter((field) => !hasCampaign || field.value !== savedField(field)?.value);
   for (const field of filled) field.classList.toggle("replaced", !added.includes(field));
   const [address, query, fragment] = splitAtQuery(url.value);
@@ -528,10 +529,10 @@ const isUsable = (control) => (control.closest("#selected") ?? control).checkVis
 function press(key) {
   const selector = `[aria-keyshortcuts="${CSS.escape(key)}"]`;
   const link = document.activeElement.closest(".links li");
-  // Without a selection, these keys select the link that has the focus. "Delete" must then be pressed again.
-  if (link && ["t", "Delete"].includes(key) && !document.querySelector(".links :checked")) {
+  // Without a selection, these keys select the link that has the focus. A change needs a second key press.
+  if (link && ["t", "d", "r", "Delete"].includes(key) && !document.querySelector(".links :checked")) {
     link.querySelector("[type=checkbox]")?.click();
-    if (key === "Delete") return true;
+    if (key !== "t") return true;
   }
   const control = link?.querySelector(selector)
     ?? [...document.querySelectorAll(selector)].find((each) => !each.closest(".links") && isUsable(each));
