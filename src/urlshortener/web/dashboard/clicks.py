@@ -32,7 +32,7 @@ _DAY = timedelta(days=1)
 _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 _MAX_POINTS = 100
-_MAX_LINKS_FOR_ALL_TIME = 500  # adding up more would slow down the page
+_MAX_LINKS_FOR_ALL_TIME = 100  # larger tags show this number only in the period "All time", to keep the others fast
 _MAX_SECONDS = 3.0  # after this time, the page is shown without numbers, and loads them later
 _TOO_OLD = Message("Clicks from this period can no longer be filtered. Choose later dates.")
 
