@@ -18,6 +18,7 @@ from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.change_descriptions import describe
+from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.render import reader_zone, render
 
 _CHANGES_ON_A_PAGE = 15
@@ -49,8 +50,7 @@ class ActivityPage:
         else:
             name = typed
         entries = found[:_CHANGES_ON_A_PAGE]
-        changed = LinkFilter(codes=tuple(entry.code for entry in entries))
-        links = (await self._links.list(principal, _CHANGES_ON_A_PAGE, selection=changed)).links
+        links = await find_links(self._links, principal, [entry.code for entry in entries])
         return await render(
             "activity.html",
             name=name,
@@ -58,7 +58,7 @@ class ActivityPage:
             keys=[key for key in await self._keys.list(principal) if key.principal_name == name],
             created=created,
             entries=entries,
-            targets={link.code: link.target for link in links},
+            targets={code: link.target for code, link in links.items()},
             safe_versions=await self._find_safe_versions(principal, name, entries),
             is_first_page=before is None,
             next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,

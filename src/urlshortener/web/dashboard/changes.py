@@ -22,6 +22,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
 from urlshortener.web.dashboard.forms import read_fields
+from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
 from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render
@@ -163,10 +164,10 @@ class ChangePages:
         if not isinstance(change.enabled, bool):
             return None
         try:
-            page = await self._links.list(principal, len(codes), None, LinkFilter(codes=tuple(codes)))
+            links = await find_links(self._links, principal, codes)
         except Unavailable:  # disabling a link matters more than offering "Undo"
             return None
-        return [link.code for link in page.links if link.enabled != change.enabled]
+        return [code for code, link in links.items() if link.enabled != change.enabled]
 
     async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
         """Erase deleted links permanently, and return their number. Links that have been restored are kept."""

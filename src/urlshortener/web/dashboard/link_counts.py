@@ -1,4 +1,4 @@
-"""Reads the click counts for a list of links, and the links for a ranking of counts."""
+"""Reads what a page shows about a few links: their click counts, or the links themselves."""
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
@@ -76,7 +76,7 @@ def sparkline(counts: Sequence[int]) -> str:
 
 
 async def find_links(links: LinkService, principal: Principal, codes: Collection[str]) -> Mapping[str, Link]:
-    """Return the links in a ranking by code, except deleted ones."""
+    """Return the links with these codes, by code, except deleted ones."""
     if not codes:
         return {}
     page = await links.list(principal, len(codes), None, LinkFilter(codes=tuple(codes)))

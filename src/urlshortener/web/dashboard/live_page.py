@@ -39,7 +39,7 @@ class LiveCounts:
 
 
 class LivePage:
-    """Reads the counts at most once a second, however many people look at the page.
+    """Reads the counts at most once a second, however many people look at the page. Only links are read each time.
 
     `systems` contains the name of each system that `explainer` reports the state of.
     """

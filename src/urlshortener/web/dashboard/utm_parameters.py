@@ -23,7 +23,7 @@ PARAMETERS = {
 }
 """The label and an example for each parameter."""
 
-_PLAIN = re.compile(r"[^{};]+")  # a form would escape these characters
+_PLAIN = re.compile(r"[^{};]+")  # escaping these characters could change the meaning of a query
 _SEARCHED_LINKS = 100
 _MAX_CAMPAIGNS = 6
 _MAX_AGE = timedelta(minutes=1)
