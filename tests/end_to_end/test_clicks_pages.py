@@ -84,7 +84,7 @@ def test_the_settings_show_the_target_that_will_be_saved(
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
         expect(page.get_by_label("Campaign source")).to_have_value("poster")
-        page.get_by_label("Leads to").fill(address)
+        page.get_by_label("Target URL").fill(address)
         page.get_by_label("Campaign medium").fill("print")
         expect(page.get_by_text("The short link will lead to")).to_have_text(f"The short link will lead to {target}")
         page.get_by_role("button", name="Save").click()

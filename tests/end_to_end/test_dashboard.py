@@ -188,7 +188,8 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
         page.get_by_label("Copy the cells").fill(cells.replace("example.com/7", "no address"))
         page.get_by_role("button", name="Check").click()
         expect(page.get_by_text("The URL must start with")).to_be_in_viewport()
-        page.get_by_label("Leads to, row 8").fill("example.com/7")
+        page.get_by_label("Target URL, row 9").fill("example.com/7")
+        expect(page.get_by_text("cannot be created yet")).to_be_hidden()
         page.get_by_role("button", name="Create 40 links").click()
         expect(page.get_by_role("heading", name="40 links created")).to_be_focused()
         page.get_by_role("link", name="Print QR codes").click()
@@ -222,6 +223,7 @@ def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: 
         state = page.locator(".live-systems dd").first
         page.route("**/ui/live", lambda route: route.fulfill(status=503))
         expect(state).to_have_text("unknown")
+        expect(page.get_by_text("Everything works.")).to_be_hidden()
         page.unroute("**/ui/live")
         expect(state).to_have_text("ok")
 
@@ -273,16 +275,16 @@ def test_the_result_of_saving_is_visible_without_scrolling(chromium: Browser, sy
         sign_in(page, system)
         code = shorten(page)
         page.get_by_role("link", name=f"Edit {code}").click()
-        expect(page.get_by_label("Leads to")).to_be_focused()
-        page.get_by_label("Leads to").fill("no address")
+        expect(page.get_by_label("Target URL")).to_be_focused()
+        page.get_by_label("Target URL").fill("no address")
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_text("The URL must start with")).to_be_in_viewport()
-        expect(page.get_by_label("Leads to")).to_be_focused()
-        page.get_by_label("Leads to").fill("example.com/other")
+        expect(page.get_by_label("Target URL")).to_be_focused()
+        page.get_by_label("Target URL").fill("example.com/other")
         page.keyboard.press("Enter")
         expect(page.get_by_text("Saved.")).to_be_in_viewport()
-        expect(page.get_by_label("Leads to")).to_have_value("https://example.com/other")
-        expect(page.get_by_label("Leads to")).to_be_in_viewport(ratio=1)
+        expect(page.get_by_label("Target URL")).to_have_value("https://example.com/other")
+        expect(page.get_by_label("Target URL")).to_be_in_viewport(ratio=1)
 
 
 def test_everything_works_without_javascript(chromium: Browser, system: System) -> None:

@@ -469,7 +469,7 @@ def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, 
         assert page.request.patch(f"{system.shortener}/api/v1/urls/{code}", data={"url": TARGET}, headers=WITH_KEY).ok
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=history")
-        restore, field = page.get_by_role("link", name="Restore the old target"), page.get_by_label("Leads to")
+        restore, field = page.get_by_role("link", name="Restore the old target"), page.get_by_label("Target URL")
         restore.click()
         expect(field).to_have_value("https://old.example/")
         page.get_by_role("link", name="Settings", exact=True).click()
@@ -584,7 +584,7 @@ def test_a_corrected_import_shows_its_result_from_the_top(chromium: Browser, sys
         page.locator("#table").fill("\n".join(["url", *(f"{TARGET}{number}" for number in range(11)), "wrong"]))
         page.locator("form:has(#table) button").first.click()
         expect(page.locator(".cells .error")).to_be_visible()
-        page.get_by_label("Leads to, row 12").fill(TARGET)
+        page.get_by_label("Target URL, row 13").fill(TARGET)
         expect(page.locator(".cells .error")).to_be_hidden()
         page.get_by_role("button", name="Create 12 links").click()
         expect(page.get_by_role("heading", name="12 links created")).to_be_in_viewport()

@@ -31,6 +31,8 @@ def test_clicks_wait_while_rabbitmq_does_not_answer_and_are_counted_afterwards(
             for _ in range(7):
                 click(system, code)
             expect(waiting).to_have_text("7", timeout=30_000)
+            expect(page.get_by_text("will be counted later")).to_be_visible()
             own_rabbitmq.resume()
             expect(counted).to_have_text("7", timeout=60_000)
             expect(waiting).to_have_text("0")
+            expect(page.get_by_text("Everything works.")).to_be_visible(timeout=30_000)

@@ -33,12 +33,19 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
 
     page = await browser.get(url)
     assert f"cat {ANA} changed the target from https://example.com/ to https://evil.example/" in text_of(page)
-    assert "Restore https://example.com/" in text_of(page)
+    assert "Review and restore https://example.com/" in text_of(page)
     assert "Recently created links bird" in text_of(page)
     assert "Mine" not in page.text
     assert "Restore dog" in (await browser.get(follow(page, r"dog \(deleted\)"))).text
     created = httpx.URL(follow(page, "Show all their links"))
     assert await found(browser, **created.params) == ["bird"]
+
+
+async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncClient, people: People) -> None:
+    await people.invite(ADMIN, ANA, Role.EDITOR)
+    await browser.post("/ui/keys", data={"name": "News", "role": "editor"})
+    names = (await browser.get("/ui/activity")).text.partition("<datalist")[2].partition("</datalist>")[0]
+    assert re.findall('value="([^"]*)"', names) == [ANA, "News"]
 
 
 async def test_each_key_leads_to_its_activity(
@@ -80,7 +87,7 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
     repaired = text_of(await browser.get("/ui/activity?name=admin"))
-    assert "Now leads to https://example.com/" in repaired and repaired.count("Restore ") == 1
+    assert "Now leads to https://example.com/" in repaired and repaired.count("Restore it anyway") == 1
 
 
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
@@ -92,10 +99,10 @@ async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
         change = Change(target=f"https://evil.example/{number}")
         await links.service.update(Principal("key ci", Role.EDITOR), "cat", change, OwnHosts((), ()))
     first = await browser.get("/ui/activity?name=ci")
-    assert "Restore https://" not in first.text
+    assert "Review and restore https://" not in first.text
     assert text_of(first).count("The old target may also have been set by key ci.") == 15
     second = await browser.get(follow(first, "Earlier changes"))
-    assert re.findall(r">Restore (https://[^<]*)", second.text) == ["https://example.com/good"]
+    assert re.findall(r">Review and restore (https://[^<]*)", second.text) == ["https://example.com/good"]
 
 
 async def test_editors_can_restore_earlier_targets(browser: httpx.AsyncClient, people: People) -> None:

@@ -5,13 +5,13 @@ import csv
 import html
 import io
 import re
-from datetime import date, timedelta
+from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 
 import httpx
 import pytest
 
-from tests.web.conftest import RETENTION, Clock, access_event
+from tests.web.conftest import API_KEY, RETENTION, Clock, access_event
 from tests.web.pages import figures, shorten, text_of
 from tests.web.test_list_changes import hidden_fields
 from urlshortener.analytics import link_groups
@@ -19,7 +19,7 @@ from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
 from urlshortener.analytics.link_clicks import LinkClicks
-from urlshortener.analytics.repository import LinkStats
+from urlshortener.analytics.repository import LinkCounts, LinkStats
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.links import sql_tags
@@ -239,6 +239,32 @@ async def test_calendar_periods_are_offered_as_dates(campaign: httpx.AsyncClient
     expected = {"Yesterday": "6", "Last week": "42", "This month": "54", "Last month": "0"}
     pages = {label: await campaign.get(follow(page, label)) for label in expected}
     assert {label: figures(each)["Clicks by people"] for label, each in pages.items()} == expected
+
+
+@pytest.mark.parametrize(
+    ("now", "dates", "days_before"),
+    [
+        (datetime(2026, 12, 1, 0, 30, tzinfo=UTC), "from=2026-11-01&to=2026-11-30", 31),
+        (datetime(2026, 11, 9, 12, tzinfo=UTC), "from=2026-10-01&to=2026-10-31", 30),
+        (datetime(2026, 11, 9, 12, tzinfo=UTC), "from=2026-11-01&to=2026-11-09", 9),
+        (datetime(2027, 3, 30, 12, tzinfo=UTC), "from=2027-03-01&to=2027-03-30", 28),
+    ],
+)
+async def test_a_month_is_compared_with_the_month_before(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, now: datetime, dates: str, days_before: int
+) -> None:
+    clock.at = now
+    await browser.post("/ui/sign-in", data={"key": API_KEY})
+    await shorten(browser, "https://example.com/", code="cat")
+    first = day_number((date.fromisoformat(dates[5:15]) - timedelta(days=1)).replace(day=1))
+    days = {day: {"8c": 1, "940": 1} for day in range(first, day_number(now.date()))}  # one click at 10:00
+    await stats.load([LinkCounts("cat", LinkStats("cat", len(days), 0, 0, None), days)])
+    page = await browser.get(f"/ui/links/cat?{dates}")
+    assert figures(page)["Previous period"] == str(days_before)
+    assert re.search(r"Previous period: \w+ 1\D", text_of(page))
+    assert ("Rest of the previous period" in page.text) == (days_before == 31)
+    table = csv.DictReader(io.StringIO((await browser.get(f"/ui/links/cat?{dates}&csv=clicks")).text))
+    assert sum(int(row["period_before"] or 0) for row in table) == days_before
 
 
 def test_calendar_periods_cross_the_new_year_and_leave_out_deleted_days() -> None:

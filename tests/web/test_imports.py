@@ -75,6 +75,19 @@ async def test_submitting_a_table_again_creates_nothing_twice(browser: httpx.Asy
     assert len(codes_in(await browser.get("/ui"))) == 2
 
 
+async def test_rows_keep_the_numbers_of_the_spreadsheet(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "Our links\nurl,title\nexample.com/a,A\n\nno URL,B\n")
+    assert "cannot be created yet: row 5." in text_of(page)
+    for button in ("check", "valid"):
+        assert "cannot be created yet: row 5." in text_of(await send(browser, _Form(page.text).fields, **{button: "1"}))
+
+
+@pytest.mark.parametrize("numbers", ["", "7", "x " + "9" * 5_000])
+async def test_rows_are_counted_from_one_if_their_numbers_are_invalid(browser: httpx.AsyncClient, numbers: str) -> None:
+    page = await check(browser, "url\nexample.com/a\nno URL\n")
+    assert "cannot be created yet: row 2." in text_of(await send(browser, corrected(page, "2 3", numbers)))
+
+
 async def test_a_file_can_be_chosen(browser: httpx.AsyncClient) -> None:
     content = "Long URL;Slug;Title\r\nhttps://example.com/;cat;Größe\r\n".encode("cp1252")
     page = await browser.post("/ui/import", files={"table": (None, ""), "file": ("links.csv", content)})
@@ -88,7 +101,7 @@ async def test_every_row_shows_its_error_and_nothing_is_created_until_all_are_co
     rows = ["https://example.com/1,Cat", "https://example.com/2,dog", "https://example.com/3,DOG", "no address,owl"]
     page = await check(browser, "\n".join(["url,code", *rows, "https://example.com/5,emu"]))
     text = text_of(page)
-    assert "4 links cannot be created yet: row 1, row 2, row 3, row 4." in text
+    assert "4 links cannot be created yet: row 2, row 3, row 4, row 5." in text
     assert "The code Cat is already in use" in text
     assert "The code dog is used for several links here." in text
     assert "The URL must start with" in text
@@ -203,7 +216,7 @@ async def test_new_links_can_be_downloaded_and_their_qr_codes_printed(browser: h
 async def test_a_long_table_is_shown_in_part_and_created_completely(browser: httpx.AsyncClient) -> None:
     urls = [f"https://example.com/{n}" for n in range(103)]
     checked = await check(browser, "\n".join(["url", *urls]).replace(urls[101], "no address"))
-    assert re.findall(r"Leads to, row (\d+)", checked.text)[-2:] == ["100", "102"]
+    assert re.findall(r"Target URL, row (\d+)", checked.text)[-2:] == ["101", "103"]
     address = (await send(browser, corrected(checked, "no address", urls[101]))).headers["Location"]
     assert len(codes_in(await browser.get(address))) == 100
     assert re.findall(r"https://example.com/\d+", (await browser.get(f"{address}?csv")).text) == urls
@@ -228,7 +241,7 @@ async def test_a_long_table_is_created_in_parts_and_stops_at_an_error(browser: h
     page = await send(browser, [*_Form(page.text).fields, ("column-0", "title")])
     assert "1,000 of 2,100 done" in text_of(page)
     page = await send(browser, _Form(page.text).fields)
-    assert "1 link cannot be created yet: row 1,501." in text_of(page)
+    assert "1 link cannot be created yet: row 1,502." in text_of(page)
     fields = corrected(page, "no address", LONG_URLS[1_500])
     for _ in range(2):  # submitting a part again creates nothing twice
         page = await send(browser, fields)

@@ -146,7 +146,7 @@ async def test_the_old_target_is_offered_right_after_it_was_replaced(browser: ht
 async def test_a_link_leads_to_the_links_of_other_channels(browser: httpx.AsyncClient) -> None:
     for code, page in (("poster", "sale"), ("flyer", "sale"), ("mail", "jobs")):
         await shorten(browser, f"https://example.com/{page}?utm_source={code}", code=code)
-    url = httpx.URL(follow(await browser.get("/ui/links/poster"), "Search for this URL without its parameters"))
+    url = httpx.URL(follow(await browser.get("/ui/links/poster"), "Search for this target without its parameters"))
     assert {*await found(browser, **url.params)} == {"poster", "flyer"}
 
 

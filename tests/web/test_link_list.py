@@ -145,7 +145,7 @@ async def test_many_links_lead_elsewhere_after_their_end(browser: httpx.AsyncCli
     confirmation = await change(
         browser, "/ui/change?tag=sale", action="set_expired_url", expired_url="a.example", all="yes"
     )
-    assert "Set the address after the end of 3 links to a.example?" in text_of(confirmation)
+    assert "Set the target after the end of 3 links to a.example?" in text_of(confirmation)
     await change(browser, "/ui/change?tag=sale", **hidden_fields(confirmation))
     assert await ends() == ["https://a.example/"] * 3
     await change(browser, action="remove_expired_url", code="ant")
@@ -184,7 +184,7 @@ async def test_an_export_is_named_after_its_filter(browser: httpx.AsyncClient) -
 
 
 async def test_an_empty_list_says_what_to_do_next(browser: httpx.AsyncClient) -> None:
-    assert "Paste a long address above" in text_of(await browser.get("/ui"))
+    assert "Paste a long URL above" in text_of(await browser.get("/ui"))
     assert "No links have been deleted." in text_of(await browser.get("/ui?state=deleted"))
     page = await browser.get("/ui?q=nothing&tag=sale")
     assert "No link matches all filters. Search all links Search deleted links Show all links" in text_of(page)

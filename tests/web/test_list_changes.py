@@ -171,7 +171,7 @@ async def test_all_links_to_the_url_of_a_link_are_disabled(browser: httpx.AsyncC
     for code, path in {"one": "sale", "two": "sale", "three": "sale/2"}.items():
         await shorten(browser, f"https://shop.example/{path}", code=code)
     query = "target=https%3A%2F%2Fshop.example%2Fsale"
-    assert f'href="/ui?{query}">Other links to this URL</a>' in (await browser.get("/ui/links/one")).text
+    assert f'href="/ui?{query}">Other links to this target</a>' in (await browser.get("/ui/links/one")).text
     assert f'action="/ui/change?{query}"' in (await browser.get(f"/ui?{query}")).text
     confirmation = await change(browser, f"/ui/change?{query}", action="disable", all="yes")
     assert "Leads to: https://shop.example/sale" in text_of(confirmation)

@@ -257,6 +257,17 @@ async def test_a_session_can_be_ended_from_another_browser(browser: httpx.AsyncC
     assert (await browser.get("/ui")).status_code == 303
 
 
+async def test_a_long_list_of_sessions_is_shortened_but_has_the_current_one(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
+) -> None:
+    clock.advance(seconds=1)
+    for _ in range(12):
+        await sessions.start(None)
+    page = text_of(await browser.get("/ui/account"))
+    assert page.count("last used") == 10 and "this browser" in page
+    assert "3 older sessions are not shown." in page
+
+
 async def test_people_end_only_their_own_other_sessions(
     visitor: httpx.AsyncClient, people: People, sessions: Sessions
 ) -> None:

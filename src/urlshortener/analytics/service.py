@@ -480,7 +480,8 @@ class AnalyticsService:
         if before is None or start_of_day(before.start, self.zone) < self.now() - self._retention.quarter_hours:
             return Series(series)
         earlier = make_buckets(interval, *self._times(before), self.zone)
-        end = min(earlier.end, self.now() - (buckets.start - earlier.start))
+        elapsed = self.now() - buckets.start
+        end = earlier.end if buckets.end <= self.now() else min(earlier.end, earlier.start + elapsed)
         return Series(series, [count for _, count in await self._count_people(code, interval, earlier, end)])
 
     async def _count_people(

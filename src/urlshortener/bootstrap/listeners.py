@@ -49,7 +49,7 @@ _SYSTEMS = {
     "postgresql": "PostgreSQL",
     "sqlite": "SQLite",
     "amqp": "RabbitMQ",
-    "in-process": Message("this process"),
+    "in-process": Message("built in"),
     "redis": "Redis",
     "redis+sentinel": "Redis",
 }
@@ -112,7 +112,7 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
         examine=functools.partial(examine, stores.analytics),
         systems={
             "links": Message("Links (%(system)s)", system=_SYSTEMS[settings.links_url.scheme]),
-            "events": Message("Events (%(system)s)", system=_SYSTEMS[settings.events_url.scheme]),
+            "events": Message("Queue (%(system)s)", system=_SYSTEMS[settings.events_url.scheme]),
             "stats": Message("Counts (%(system)s)", system=_SYSTEMS[settings.stats_url.scheme]),
         },
         now=utc_now,

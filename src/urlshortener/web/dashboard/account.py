@@ -1,6 +1,7 @@
 """The page on which people change their password, see where they are signed in, and end sessions."""
 
 from collections.abc import Mapping
+from heapq import nlargest
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -17,6 +18,8 @@ from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
 from urlshortener.web.dashboard.sign_in import SignIn
 from urlshortener.web.limits import RequestLimits
+
+_MAX_SHOWN_SESSIONS = 10
 
 
 class AccountPage:
@@ -63,12 +66,14 @@ class AccountPage:
 
     async def _page(self, request: Request, principal: Principal, error: InvalidBody | None = None) -> Response:
         sessions = await self._sessions.list(principal, self._sign_in.token(request))
+        shown = nlargest(_MAX_SHOWN_SESSIONS, sessions, key=lambda session: (session.is_current, session.last_used_at))
         return await render(
             "account.html",
             has_password=await self._people.has_password(principal),
             min_length=MIN_PASSWORD_LENGTH,
             errors=error_messages(error, ("current", "password")),
             is_saved="saved" in request.query_params and error is None,
-            sessions=[(session, read_user_agent(session.user_agent)) for session in sessions],
+            sessions=[(session, read_user_agent(session.user_agent)) for session in shown],
+            not_shown=len(sessions) - len(shown),
             zone=reader_zone(request),
         )

@@ -24,6 +24,7 @@ from urlshortener.web.dashboard.render import reader_zone, render
 _CHANGES_ON_A_PAGE = 15
 _MAX_RECENT_LINKS = 5
 _MAX_NAME_LENGTH = 320
+_MAX_SUGGESTED_NAMES = 100
 _MAX_SEARCHED_CHANGES = 100  # of each link
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 
@@ -39,8 +40,10 @@ class ActivityPage:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the latest links and changes of the person or key in the query parameter `name`."""
         typed = request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
+        people, keys = await self._people.list(principal), await self._keys.list(principal)
+        names = [*(person.email for person in people), *(key.name for key in keys)][:_MAX_SUGGESTED_NAMES]
         if not typed:
-            return await render("activity.html", name="", people=[], keys=[])
+            return await render("activity.html", name="", names=names, people=[], keys=[])
         before = _parse_cursor(request.query_params.get("before", ""))
         for name in (typed, KEY_NAME_PREFIX + typed):
             created = await self._links.list(principal, _MAX_RECENT_LINKS, selection=LinkFilter(created_by=name))
@@ -54,8 +57,9 @@ class ActivityPage:
         return await render(
             "activity.html",
             name=name,
-            people=[person for person in await self._people.list(principal) if person.email == name],
-            keys=[key for key in await self._keys.list(principal) if key.principal_name == name],
+            names=names,
+            people=[person for person in people if person.email == name],
+            keys=[key for key in keys if key.principal_name == name],
             created=created,
             entries=entries,
             targets={code: link.target for code, link in links.items()},

@@ -42,12 +42,12 @@ _ACTIONS = {
     "set_end": (Message("Set the last day of %(links)s to %(end)s"), Message("Changed the last day of %(links)s.")),
     "remove_end": (Message("Remove the last day from %(links)s"), Message("Removed the last day from %(links)s.")),
     "set_expired_url": (
-        Message("Set the address after the end of %(links)s to %(expired_url)s"),
-        Message("Changed the address after the end of %(links)s."),
+        Message("Set the target after the end of %(links)s to %(expired_url)s"),
+        Message("Changed the target after the end of %(links)s."),
     ),
     "remove_expired_url": (
-        Message("Remove the address after the end of %(links)s"),
-        Message("Removed the address after the end of %(links)s."),
+        Message("Remove the target after the end of %(links)s"),
+        Message("Removed the target after the end of %(links)s."),
     ),
     "enable": (Message("Enable %(links)s"), Message("Enabled %(links)s.")),
     "disable": (Message("Disable %(links)s"), Message("Disabled %(links)s.")),
@@ -221,7 +221,7 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
         return BulkChange(expires_at=read_end(form.get("end", ""), parse_zone(form.get("zone", "UTC"))))
     if action == "set_expired_url":
         if not form.get("expired_url"):
-            raise InvalidBody(Message("Type an address first."), "expired_url")
+            raise InvalidBody(Message("Enter a URL first."), "expired_url")
         return BulkChange(expired_url=with_scheme(form["expired_url"]))
     changes = {
         "add_tag": BulkChange(add_tags=tags),

@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from starlette.responses import Response
 
+from urlshortener.analytics.day_archive import next_month
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.dimensions import DIMENSIONS
 from urlshortener.analytics.explanation import CountExplainer
@@ -277,6 +278,8 @@ class ClicksReader:
             days = (period.end - period.start).days
         try:
             before = Period(period.start - days * _DAY, period.end - days * _DAY)
+            if view.dates and self._is_calendar_month(period):
+                before = _month_before(period)
         except OverflowError:
             return period, None
         if is_group:
@@ -285,6 +288,10 @@ class ClicksReader:
             if before.start < self._analytics.first_single_day:
                 return period, None
         return period, before
+
+    def _is_calendar_month(self, period: Period) -> bool:
+        """Whether a period is a whole month, or the current month so far."""
+        return period.start.day == 1 and period.end == min(next_month(period.start), self._analytics.today + _DAY)
 
     async def _read_series(
         self, view: View, subject: str | LinkGroup, interval: Interval, period: Period, before: Period | None
@@ -348,6 +355,12 @@ def csv_headers(name_parts: Sequence[str], period: Period | None = None) -> Mapp
     return {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
 
 
+def _month_before(month: Period) -> Period:
+    """Return the previous month. If `month` is not complete, return at most as many days as it has."""
+    start = (month.start - _DAY).replace(day=1)
+    return Period(start, month.start if month.end.day == 1 else min(month.start, start + (month.end - month.start)))
+
+
 def _format_change(total: int, before: int | None) -> str:
     """Return the change from the previous period, such as `+12 %`. Empty if that period had too few clicks."""
     if before is None or before < _MIN_FOR_PERCENT:
@@ -393,6 +406,9 @@ def _graph_rows(clicks: Clicks, reader_zone: tzinfo) -> Sequence[dict[str, objec
         {clicks.interval: at.astimezone(zone).strftime(time_format), "clicks": count}
         for at, count in clicks.series.buckets
     ]
-    for row, count in zip(rows, clicks.series.previous or [], strict=False):
+    # The previous month may have more days. They get rows without a date, so that the column adds up to its total.
+    previous = clicks.series.previous or []
+    rows += [{} for _ in previous[len(rows) :]]
+    for row, count in zip(rows, previous, strict=False):
         row["period_before"] = count
     return rows

@@ -76,7 +76,7 @@ class GroupPages:
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
             view=view,
             dates=period and format_period(period),
-            periods={"": Message("All time"), **self._clicks.group_periods()},
+            periods={**self._clicks.group_periods(), "": Message("All time")},
             days=self._clicks.available_days(is_group=True),
         )
 

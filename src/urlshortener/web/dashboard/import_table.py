@@ -5,6 +5,7 @@ import csv
 import dataclasses
 import io
 import itertools
+import re
 import zlib
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -29,14 +30,14 @@ PART_ROWS = 1_000
 ADVICE = Message("To create more, use the command `urlshortener import`.")
 
 COLUMNS = {
-    "url": Message("Leads to"),
-    "code": Message("Code"),
+    "url": Message("Target URL"),
+    "code": Message("Short link"),
     "title": Message("Title"),
     "tags": Message("Tags"),
     "note": Message("Note"),
     "starts_at": Message("Start"),
     "expires_at": Message("End"),
-    "expired_url": Message("After the end, lead to"),
+    "expired_url": Message("Target after the end"),
     "forward_query": Message("Tracking parameters"),
     "forward_path": Message("Subpages"),
     "enabled": Message("Enabled"),
@@ -53,6 +54,7 @@ class _PackedRows(msgspec.Struct):
     """Rows that a form contains in a single field."""
 
     cells: dict[str, list[str]] = {}  # by column
+    numbers: list[int] = []  # as in LinkTable
     unused: list[list[str]] = []  # as in LinkTable
 
 
@@ -62,6 +64,7 @@ class LinkTable:
 
     columns: Sequence[str]  # names in COLUMNS
     rows: Sequence[Sequence[str]]
+    numbers: Sequence[int]  # of the rows, as in the spreadsheet that they came from
     unused: Sequence[Sequence[str]] = ()  # unknown columns: the name, followed by a cell for each row
     warnings: Sequence[str] = ()
 
@@ -86,7 +89,7 @@ class LinkTable:
         cells = [[each.get(name, "") for name in columns] for each in values]
         all_columns = itertools.zip_longest(names, *(row.cells[: len(names)] for row in rows), fillvalue="")
         unused = [column for column in all_columns if column[0] in unknown and not _parameter(column[0])]
-        return cls(columns, cells, unused, list(_without_name(names, rows)))
+        return cls(columns, cells, [row.number for row in rows], unused, list(_without_name(names, rows)))
 
     @classmethod
     def from_form(cls, fields: Iterable[tuple[str, str]]) -> "LinkTable":
@@ -110,7 +113,10 @@ class LinkTable:
                 _use_column(cells, choice, column[1:])
             else:
                 unused.append(column)
-        return cls(list(cells), list(zip(*cells.values(), strict=True)), unused)
+        rows = list(zip(*cells.values(), strict=True))
+        numbers = [*map(int, re.findall("[0-9]{1,9}", " ".join(form["numbers"]))), *rest.numbers]
+        is_numbered = len(numbers) == len(rows)  # a form from the previous version has no numbers
+        return cls(list(cells), rows, numbers if is_numbered else range(1, len(rows) + 1), unused)
 
     @property
     def text(self) -> str:
@@ -134,12 +140,14 @@ class LinkTable:
         """
         cells = {name: [row[place] for row in self.rows[start:]] for place, name in enumerate(self.columns)}
         unused = [[name, *column[start:]] for name, *column in self.unused]
-        return base64.b64encode(zlib.compress(msgspec.json.encode(_PackedRows(cells, unused)), 1)).decode()
+        content = msgspec.json.encode(_PackedRows(cells, list(self.numbers[start:]), unused))
+        return base64.b64encode(zlib.compress(content, 1)).decode()
 
     def only(self, positions: Sequence[int]) -> "LinkTable":
         """Return a table with only these rows, in this order."""
         unused = [[column[0], *(column[position + 1] for position in positions)] for column in self.unused]
-        return LinkTable(self.columns, [self.rows[position] for position in positions], unused)
+        rows = [self.rows[position] for position in positions]
+        return LinkTable(self.columns, rows, [self.numbers[position] for position in positions], unused)
 
     def links(self, zone: tzinfo) -> Mapping[int, NewLink | InvalidRequest]:
         """Return the link or the error of each row that is not empty, by its position."""
@@ -196,7 +204,8 @@ def _with_english_names(names: Sequence[str]) -> Sequence[str]:
     """Replace translated names of the main columns with the English ones, unless the table has that column already."""
     unknown = unknown_columns(names)
     missing = [column for column in (*_ALWAYS_SHOWN, "note") if not any(find(name, [column]) for name in names)]
-    by_label = {translate(COLUMNS[column]).lower(): column for column in missing}
+    labels = {**COLUMNS, "code": Message("Code")}  # a column "Short link" usually has whole URLs
+    by_label = {translate(labels[column]).lower(): column for column in missing}
     return [by_label.pop(name.lower(), name) if name in unknown else name for name in names]
 
 

@@ -2,7 +2,7 @@
 
 from collections import Counter, deque
 from collections.abc import Mapping, Sequence
-from itertools import pairwise
+from itertools import pairwise, starmap
 from typing import NamedTuple
 
 SHOWN_SECONDS = 60
@@ -13,6 +13,10 @@ class _Sample(NamedTuple):
     at: float  # in seconds
     counted: int  # today
     waiting: int
+
+
+def _has_waited(old: _Sample, new: _Sample) -> bool:
+    return old.counted <= new.counted < old.counted + old.waiting
 
 
 class LiveHistory:
@@ -38,7 +42,12 @@ class LiveHistory:
     @property
     def has_delays(self) -> bool:
         """Whether a click waited from one sample to the next. A shorter wait is normal."""
-        return any(old.counted <= new.counted < old.counted + old.waiting for old, new in pairwise(self._samples))
+        return any(starmap(_has_waited, pairwise(self._samples)))
+
+    @property
+    def is_delayed(self) -> bool:
+        """Like `has_delays`, but only for the last two samples."""
+        return len(self._samples) > 1 and _has_waited(self._samples[-2], self._samples[-1])
 
     def counted_by_second(self) -> list[int]:
         """Return the clicks that were counted in each second. Between two samples, they are spread evenly."""

@@ -324,6 +324,8 @@ document.addEventListener("input", ({ target }) => {
   if (!target.matches(".cells [aria-invalid]")) return;
   for (const name of ["aria-invalid", "aria-describedby"]) target.removeAttribute(name);
   target.nextElementSibling.style.visibility = "hidden"; // without moving the next rows
+  if (document.querySelector(".cells [aria-invalid]")) return;
+  for (const outdated of document.querySelectorAll("#errors, [name=valid]")) outdated.style.visibility = "hidden";
 });
 
 // Links to a field focus it. Without a fragment in the URL, the browser also focuses fields with an error later.
@@ -687,5 +689,6 @@ for (const name of ["htmx:sendError", "htmx:responseError"]) {
   document.addEventListener(name, ({ target }) => {
     if (target.id !== "live") return;
     for (const value of target.querySelectorAll("dd")) Object.assign(value, { textContent: target.dataset.unknown, className: "" });
+    target.querySelector(".live-summary")?.remove();
   });
 }
