@@ -53,6 +53,7 @@ _UPDATES = 13  # of each open page, which takes about a minute
 _UPDATE_SECONDS = 5
 _TAGS = [f"campaign-{number:02x}" for number in range(20)]
 _TAG = _TAGS[0]
+_SMALL_TAG = "fair"
 _LARGE_TAG = "season"  # of all links with one of _TAGS
 _FIRST_VIEWS = 20
 _FAST_MS, _SLOW_MS = 50, 1_000
@@ -232,6 +233,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "settings of a link": f"/ui/links/{traffic.code_of(count)}?tab=settings",
         "clicks of a tag": f"/ui/tags/{_TAG}",
         "a tag with 4,800 links, all time": f"/ui/tags/{_LARGE_TAG}?period=all",
+        "a tag with 25 links, all time": f"/ui/tags/{_SMALL_TAG}?period=all",
         "clicks of all links": "/ui/clicks",
         "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",
         "total of a tag in the list of tags": f"/ui/tags/{_TAG}?period=30d&total=1",
@@ -298,6 +300,8 @@ def _tags_and_totals(count: int) -> list[str]:
     return [
         """UPDATE links SET tags = '["campaign-' || substr(code, 2, 2) || '"]' WHERE code < '1'""",
         f"""UPDATE links SET tags = replace(tags, ']', ',"{_LARGE_TAG}"]') WHERE code < '0{len(_TAGS):02x}'""",
+        f"""UPDATE links SET tags = replace(tags, ']', ',"{_SMALL_TAG}"]') WHERE code IN """
+        "(SELECT code FROM links WHERE code < '01' ORDER BY code LIMIT 25)",
         """UPDATE links SET tags = '["shop"]' WHERE code >= '3' AND code < '5'""",
         """UPDATE links SET tags = '["unused"]' WHERE code >= '8' AND code < 'c'""",
         """UPDATE links SET tags = '["imported"]' WHERE id IN """

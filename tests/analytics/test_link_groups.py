@@ -51,7 +51,7 @@ class Zoo:
         self.restart()
 
     def restart(self) -> None:
-        self.groups = LinkGroups(self.stats, self.archive, self.index, self.stored, self._seconds)
+        self.groups = LinkGroups(self.stats, self.archive, self.index, self.stored, self._seconds, retention=RETENTION)
 
     def _seconds(self) -> float:
         return self.now.timestamp()

@@ -238,7 +238,8 @@ def open_analytics(
 ) -> Analytics:
     """Open the analytics services. `database` is the links database, which only spaces and tags need."""
     database = database or archive._database
-    groups = LinkGroups(stats, archive, TaggedLinks(SqlLinkRepository(database)), TagSums(database), time.monotonic)
+    index = TaggedLinks(SqlLinkRepository(database))
+    groups = LinkGroups(stats, archive, index, TagSums(database), time.monotonic, retention=RETENTION)
     service = AnalyticsService(stats, archive, resolve, LinkSpaces(database), groups, now=clock, retention=RETENTION)
 
     async def waiting() -> int:

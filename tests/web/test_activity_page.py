@@ -45,7 +45,21 @@ async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncCl
     await people.invite(ADMIN, ANA, Role.EDITOR)
     await browser.post("/ui/keys", data={"name": "News", "role": "editor"})
     names = (await browser.get("/ui/activity")).text.partition("<datalist")[2].partition("</datalist>")[0]
-    assert re.findall('value="([^"]*)"', names) == [ANA, "News"]
+    assert re.findall('value="([^"]*)"', names) == [ANA, "key News"]
+
+
+async def test_deleted_and_disabled_links_can_be_brought_back(browser: httpx.AsyncClient) -> None:
+    for code in ("cat", "dog"):
+        await shorten(browser, "https://example.com/", code=code)
+    await browser.post("/ui/links/cat", data={"action": "disable"})
+    await browser.post("/ui/links/dog", data={"delete": "yes"})
+    page = await browser.get("/ui/activity?name=admin")
+    forms = re.findall('<form method="post" action="(/ui/(?:change|links/cat))">(.*?)</form>', page.text)
+    assert len(forms) == 2
+    for action, fields in forms:
+        await browser.post(action, data=dict(re.findall('name="(.*?)" value="(.*?)"', fields)))
+    text = text_of(await browser.get("/ui/activity?name=admin"))
+    assert "has been restored since then" in text and "has been enabled since then" in text
 
 
 async def test_each_key_leads_to_its_activity(

@@ -86,7 +86,6 @@ async def test_a_source_without_clicks_is_listed(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
 ) -> None:
     await create_clicked_links(browser, stats, clock, {"utm_source=radio": 0})
-    assert sources(await browser.get("/ui/tags/sale?period=all")) == [("radio", "0")]
     await shorten(browser, "https://example.com/?utm_source=mail", code="mail", tags="sale")
     await stats.record([access_event("mail", 1, clock.at)])
     page = await browser.get("/ui/tags/sale")
@@ -95,9 +94,10 @@ async def test_a_source_without_clicks_is_listed(
     assert "\nradio,0," in (await browser.get("/ui/tags/sale?csv=utm_source")).text
 
 
-async def test_all_time_includes_clicks_that_are_too_old_for_a_period(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+async def test_a_large_tag_has_totals_that_include_clicks_too_old_for_a_period(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("urlshortener.web.dashboard.group_pages._MAX_LINKS_FOR_HISTORY", 2)
     await create_clicked_links(browser, stats, clock, {"utm_source=tv": 0, "utm_source=mail": 2, "utm_source=radio": 1})
     await stats.record([access_event("link2", 10 + n, clock.at - timedelta(days=400)) for n in range(3)])
     await stats.record([access_event("link1", 20, clock.at, user_agent="curl/8.0")])

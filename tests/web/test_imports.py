@@ -12,7 +12,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Links
-from tests.web.pages import shorten, text_of
+from tests.web.pages import found, shorten, text_of
 from urlshortener.errors import StoreUnavailable, TooManyRequests
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
@@ -86,6 +86,13 @@ async def test_rows_keep_the_numbers_of_the_spreadsheet(browser: httpx.AsyncClie
 async def test_rows_are_counted_from_one_if_their_numbers_are_invalid(browser: httpx.AsyncClient, numbers: str) -> None:
     page = await check(browser, "url\nexample.com/a\nno URL\n")
     assert "cannot be created yet: row 2." in text_of(await send(browser, corrected(page, "2 3", numbers)))
+
+
+async def test_tags_are_added_to_all_links_of_a_table(browser: httpx.AsyncClient) -> None:
+    fields = [field for field in _Form((await check(browser, TABLE)).text).fields if field[0] != "common_tags"]
+    await send(browser, fields, common_tags="spring")
+    assert len(await found(browser, tag="spring")) == 2
+    assert await found(browser, tag="sale") == ["ant"]
 
 
 async def test_a_file_can_be_chosen(browser: httpx.AsyncClient) -> None:

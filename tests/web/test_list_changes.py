@@ -164,7 +164,7 @@ async def test_renaming_a_tag_to_another_case_changes_nothing(browser: httpx.Asy
 async def test_the_confirmation_names_the_filters(browser: httpx.AsyncClient) -> None:
     path = "/ui/change?q=cat&tag=sale&domain=example.com&state=active&since=2026-11-01"
     page = await change(browser, path, action="delete", all="yes")
-    assert "Search: cat Tag: sale Leads to: example.com State: Active Created on or after: Nov 1, 2026" in text_of(page)
+    assert "Search: cat Tag: sale Target: example.com State: Active Created on or after: Nov 1, 2026" in text_of(page)
 
 
 async def test_all_links_to_the_url_of_a_link_are_disabled(browser: httpx.AsyncClient) -> None:
@@ -174,7 +174,7 @@ async def test_all_links_to_the_url_of_a_link_are_disabled(browser: httpx.AsyncC
     assert f'href="/ui?{query}">Other links to this target</a>' in (await browser.get("/ui/links/one")).text
     assert f'action="/ui/change?{query}"' in (await browser.get(f"/ui?{query}")).text
     confirmation = await change(browser, f"/ui/change?{query}", action="disable", all="yes")
-    assert "Leads to: https://shop.example/sale" in text_of(confirmation)
+    assert "Target: https://shop.example/sale" in text_of(confirmation)
     await change(browser, f"/ui/change?{query}", **hidden_fields(confirmation))
     assert {*await found(browser, state="disabled")} == {"one", "two"}
 

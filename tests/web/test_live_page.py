@@ -23,7 +23,7 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
     await stats.record([access_event("cat", number, clock.at) for number in range(3)])
     page = text_of(await browser.get("/ui/live"))
-    assert "Everything works." in page and "including bots3 Waiting to be counted0 Counted3" in page
+    assert "counted as they arrive" in page and "including bots3 Waiting to be counted0 Counted3" in page
 
     async def fail(*_: Any) -> None:
         raise StoreUnavailable("Redis does not answer.")
@@ -31,7 +31,7 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     monkeypatch.setattr(stats, "days", fail)
     page = text_of(await browser.get("/ui/live"))
     assert "including botsunknown Waiting to be countedunknown Counted3" in page
-    assert "Everything works." not in page
+    assert "counted as they arrive" not in page
     assert "The counts cannot be read at the moment. These are from" in page
     assert "Redisok" in page
     monkeypatch.undo()
@@ -99,11 +99,11 @@ def test_the_clicks_of_a_long_outage_appear_when_it_ends() -> None:
     history.add(0, counted=1_000, waiting=7)
     for second in range(1, 70):
         history.repeat_last(second)
-    assert history.is_delayed
+    assert not history.keeps_up
     history.add(70, counted=1_700, waiting=0)
     assert history.counted_by_second() == [0] * 59 + [700]
     assert history.waiting_by_second() == [7] * 59 + [0]
-    assert history.has_delays and not history.is_delayed
+    assert history.has_delays and history.keeps_up
 
 
 async def test_only_the_systems_are_shown_while_sessions_cannot_be_checked(

@@ -265,7 +265,7 @@ async def test_a_long_list_of_sessions_is_shortened_but_has_the_current_one(
         await sessions.start(None)
     page = text_of(await browser.get("/ui/account"))
     assert page.count("last used") == 10 and "this browser" in page
-    assert "3 older sessions are not shown." in page
+    assert "3 more sessions are not shown." in page
 
 
 async def test_people_end_only_their_own_other_sessions(

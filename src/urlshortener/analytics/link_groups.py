@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from itertools import chain, compress, repeat, zip_longest
 from typing import Protocol
 
-from urlshortener.analytics.access_record import DAYS_OPEN
-from urlshortener.analytics.day_archive import DayArchive, may_be_archived, read_daily_clicks
+from urlshortener.analytics.access_record import DAYS_OPEN, date_of, day_number
+from urlshortener.analytics.day_archive import DayArchive, Retention, may_be_archived, read_daily_clicks
 from urlshortener.analytics.day_record import (
     ALL_LINKS,
     BOTS,
@@ -79,6 +79,7 @@ class _Entry:
 
     sums: Sums
     selection: Sequence[str] = ()  # the links that were last chosen, if the tag has more than MAX_LINKS
+    merged_months: Sums = field(default_factory=Sums)  # the last ones that were read; their clicks no longer change
     next_check: float = -math.inf
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)  # so that requests at the same time read a day only once
 
@@ -122,12 +123,15 @@ class LinkGroups:
         index: TagIndex,
         stored: TagSums,
         clock: Callable[[], float],
+        *,
+        retention: Retention,
     ) -> None:
         self._repository = repository
         self._archive = archive
         self._index = index
         self._stored = stored
         self._clock = clock
+        self._retention = retention
         self._entries: OrderedDict[str, _Entry] = OrderedDict()
 
     async def find(self, tag: str) -> LinkGroup:
@@ -144,7 +148,7 @@ class LinkGroups:
         return group
 
     async def days(self, group: LinkGroup, days: range, today: int, detail: Detail) -> Mapping[int, DayRecord]:
-        """Return the sums by day. Days that have been merged into months are not supported."""
+        """Return the sums by day. A merged month is listed as its first day, and has no quarter-hours."""
         sums = await self._sums(group, days, today, detail)
         return {day: total.record for day, total in sums.by_day.items()}
 
@@ -199,8 +203,24 @@ class LinkGroups:
             days = range(days.start, min(days.stop, last + 1))
             await self._adjust(entry.sums, group, today)
             await self._set_links(entry.sums, group, today)
-            await self._fill(entry.sums, days, today, detail)
-            return Sums(entry.sums.codes, by_day={day: entry.sums.by_day[day] for day in days})
+            first_single_day = day_number(self._retention.first_single_day(date_of(today)))
+            single_days = range(max(days.start, first_single_day), days.stop)
+            await self._fill(entry.sums, single_days, today, detail)
+            months = await self._merged_months(entry, range(days.start, min(days.stop, first_single_day)), today)
+            return Sums(entry.sums.codes, by_day={**months, **{day: entry.sums.by_day[day] for day in single_days}})
+
+    async def _merged_months(self, entry: _Entry, days: range, today: int) -> Mapping[int, DaySum]:
+        """Return a sum for each of these days. They are read together, because a month may be merged meanwhile."""
+        if not days:
+            return {}
+        codes = entry.sums.codes
+        if entry.merged_months.codes != codes or list(entry.merged_months.by_day) != list(days):
+            by_day = dict.fromkeys(days, DaySum({}, Detail.VALUES))
+            for day, records in (await self._read(codes, days, today, with_quarter_hours=False)).items():
+                if records:
+                    by_day[day] = await _add_up([records.get(code, {}) for code in codes], Detail.VALUES)
+            entry.merged_months = Sums(codes, by_day=by_day)
+        return entry.merged_months.by_day
 
     async def _entry(self, tag: str) -> _Entry:
         if tag not in self._entries:

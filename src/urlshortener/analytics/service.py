@@ -113,7 +113,7 @@ class AnalyticsService:
 
     The `resolve` callback looks up a link by its code, and returns None if the link never existed or was purged. Days
     begin at midnight in `zone`. Methods that read a period or a series also accept ALL_LINKS instead of a code. For a
-    LinkGroup, clicks are available only from `first_single_day` onwards. Every method raises StoreUnavailable if a
+    LinkGroup, the clicks of a merged month count as those of its first day. Every method raises StoreUnavailable if a
     database does not answer.
     """
 

@@ -49,7 +49,7 @@ _SYSTEMS = {
     "postgresql": "PostgreSQL",
     "sqlite": "SQLite",
     "amqp": "RabbitMQ",
-    "in-process": Message("built in"),
+    "in-process": Message("built-in"),
     "redis": "Redis",
     "redis+sentinel": "Redis",
 }

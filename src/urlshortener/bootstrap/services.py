@@ -129,7 +129,8 @@ class Services:
             analytics, source = stores.analytics, backends.open_source(settings, stores.spool)
             locations, zone, retention = self.locations, settings.timezone, _retention(settings)
             archive = stores.day_archive
-            groups = LinkGroups(analytics, archive, TaggedLinks(stores.links), stores.tag_sums, time.monotonic)
+            index = TaggedLinks(stores.links)
+            groups = LinkGroups(analytics, archive, index, stores.tag_sums, time.monotonic, retention=retention)
             self.analytics = AnalyticsService(
                 analytics,
                 archive,

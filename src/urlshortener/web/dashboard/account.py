@@ -74,6 +74,6 @@ class AccountPage:
             errors=error_messages(error, ("current", "password")),
             is_saved="saved" in request.query_params and error is None,
             sessions=[(session, read_user_agent(session.user_agent)) for session in shown],
-            not_shown=len(sessions) - len(shown),
+            hidden_count=len(sessions) - len(shown),
             zone=reader_zone(request),
         )

@@ -41,7 +41,7 @@ class ActivityPage:
         """Show the latest links and changes of the person or key in the query parameter `name`."""
         typed = request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
         people, keys = await self._people.list(principal), await self._keys.list(principal)
-        names = [*(person.email for person in people), *(key.name for key in keys)][:_MAX_SUGGESTED_NAMES]
+        names = [*(person.email for person in people), *(key.principal_name for key in keys)][:_MAX_SUGGESTED_NAMES]
         if not typed:
             return await render("activity.html", name="", names=names, people=[], keys=[])
         before = _parse_cursor(request.query_params.get("before", ""))
@@ -53,7 +53,6 @@ class ActivityPage:
         else:
             name = typed
         entries = found[:_CHANGES_ON_A_PAGE]
-        links = await find_links(self._links, principal, [entry.code for entry in entries])
         return await render(
             "activity.html",
             name=name,
@@ -62,7 +61,7 @@ class ActivityPage:
             keys=[key for key in keys if key.principal_name == name],
             created=created,
             entries=entries,
-            targets={code: link.target for code, link in links.items()},
+            links=await find_links(self._links, principal, [entry.code for entry in entries]),
             safe_versions=await self._find_safe_versions(principal, name, entries),
             is_first_page=before is None,
             next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,

@@ -10,27 +10,21 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
-from urllib.parse import quote
-
-from starlette.responses import Response
 
 from urlshortener.analytics.day_archive import next_month
 from urlshortener.analytics.day_record import ALL_LINKS
-from urlshortener.analytics.dimensions import DIMENSIONS
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.locations import Attribution, Locations
 from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService, Breakdown, Period, Series
 from urlshortener.analytics.time_series import Interval, start_of_day
-from urlshortener.errors import InvalidParameter, NotFound, Unavailable
+from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
-from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.clicks_view import PERIODS, View, days_of
-from urlshortener.web.translation import DAY_AND_MONTH, country_name, format_range, local_time
+from urlshortener.web.translation import DAY_AND_MONTH, format_range, local_time
 
 _DAY = timedelta(days=1)
-_BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 _MAX_POINTS = 100
 _MAX_LINKS_FOR_ALL_TIME = 100  # larger tags show this number only in the period "All time", to keep the others fast
@@ -70,6 +64,7 @@ class Clicks:
     has_ended: bool  # whether the period is over
     read_at: datetime
     series_start: date | None  # set if the first days of the period are too old for the series
+    has_only_months: bool  # whether the series has whole months on single days, so that only `graph` can be shown
 
     @property
     def previous_total(self) -> int | None:
@@ -223,13 +218,15 @@ class ClicksReader:
         )
         first_day = self._first_day_of_graph(view)
         is_shortened = period.start < first_day
+        has_only_months = bool(view.first_day) and max(period.start, first_day) < self._analytics.first_single_day
+        is_by_month = has_only_months or len(series.buckets) > _MAX_POINTS
         return Clicks(
             all_time,
             period,
             before,
             series,
             interval,
-            _by_month(series, self._analytics.zone) if len(series.buckets) > _MAX_POINTS else series,
+            _by_month(series, self._analytics.zone) if is_by_month else series,
             self._analytics.zone,
             breakdown,
             top_links,
@@ -238,6 +235,7 @@ class ClicksReader:
             self._has_ended(period),
             self._analytics.now(),
             first_day if is_shortened else None,
+            has_only_months,
         )
 
     async def _read_all_time(self, subject: str | LinkGroup) -> AllTime | None:
@@ -265,10 +263,14 @@ class ClicksReader:
 
     def _first_day_of_graph(self, view: View) -> date:
         """Return the first day that the graph can show. Earlier clicks are only kept as sums."""
-        return self._analytics.first_series_day if view.value is None else self._analytics.first_single_day
+        if view.value is not None:
+            return self._analytics.first_single_day
+        return self._analytics.first_day if view.first_day else self._analytics.first_series_day
 
     def periods(self, view: View, *, is_group: bool) -> tuple[Period, Period | None]:
         """Return the period of a view, and the one to compare it with. Raises InvalidParameter like `read`."""
+        if view.first_day is not None:
+            return self._analytics.period(view.first_day), None
         if view.dates is None:
             start, days = days_of(view.period, self._analytics.today)
             period = self._analytics.period(start)
@@ -279,7 +281,7 @@ class ClicksReader:
         try:
             before = Period(period.start - days * _DAY, period.end - days * _DAY)
             if view.dates and self._is_calendar_month(period):
-                before = _month_before(period)
+                before = _month_before(period, has_ended=self._has_ended(period))
         except OverflowError:
             return period, None
         if is_group:
@@ -308,30 +310,6 @@ class ClicksReader:
     def _has_ended(self, period: Period) -> bool:
         return period.end <= self._analytics.today
 
-    async def download(
-        self, view: View, subject: str | LinkGroup, name: str, content: str, reader_zone: tzinfo
-    ) -> Response:
-        """Return the graph (`clicks`) or the breakdown by a dimension as CSV. Raises NotFound for other content.
-
-        The name of the file begins with `name`.
-        """
-        clicks = await self.read(view, subject)
-        if clicks is None:
-            raise Unavailable(Message("The counts cannot be read at the moment."))
-        columns = [content, "clicks"]
-        if content == "clicks":
-            rows = _graph_rows(clicks, reader_zone)
-        elif content in DIMENSIONS:
-            counts = {**clicks.breakdown.clicks[content], "other": clicks.breakdown.other[content]}
-            rows = [{content: value, "clicks": count} for value, count in counts.items() if count]
-            if content == "country":
-                columns.append("name")
-                rows = [{**row, "name": country_name(str(row[content]))} for row in rows]
-        else:
-            raise NotFound(Message("There is no such table."))
-        parts = [name, *(view.value if view.value and content == "clicks" else ()), content]
-        return csv_download(to_csv({"items": rows}, columns), parts, clicks.period)
-
 
 @asynccontextmanager
 async def time_limit(seconds: float) -> AsyncIterator[None]:
@@ -343,22 +321,10 @@ async def time_limit(seconds: float) -> AsyncIterator[None]:
         raise Unavailable(Message("Adding up these clicks took too long. A shorter period may help.")) from None
 
 
-def csv_download(table: str, name_parts: Sequence[str], period: Period | None) -> Response:
-    """Send a table as a file. Its name consists of `name_parts` and the dates of the period."""
-    return Response(_BYTE_ORDER_MARK + table, headers=csv_headers(name_parts, period), media_type="text/csv")
-
-
-def csv_headers(name_parts: Sequence[str], period: Period | None = None) -> Mapping[str, str]:
-    """Return the Content-Disposition header for a CSV file."""
-    dates = f"_{period.start}_{period.end - _DAY}" if period else ""
-    name = f"{'_'.join(filter(None, map(_safe_name, name_parts)))}{dates}.csv"
-    return {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
-
-
-def _month_before(month: Period) -> Period:
-    """Return the previous month. If `month` is not complete, return at most as many days as it has."""
+def _month_before(month: Period, *, has_ended: bool) -> Period:
+    """Return the previous month. If `month` has not ended, return at most as many days as it has."""
     start = (month.start - _DAY).replace(day=1)
-    return Period(start, month.start if month.end.day == 1 else min(month.start, start + (month.end - month.start)))
+    return Period(start, month.start if has_ended else min(month.start, start + (month.end - month.start)))
 
 
 def _format_change(total: int, before: int | None) -> str:
@@ -372,10 +338,6 @@ def _format_change(total: int, before: int | None) -> str:
 def format_period(period: Period) -> str:
     """Return the first and the last day of a period, in the language of the reader."""
     return format_range(period.start, period.end - _DAY)
-
-
-def _safe_name(text: str) -> str:
-    return "".join(filter(str.isalnum, text))[:40]
 
 
 def _total_of(breakdown: Breakdown, selected: tuple[str, str] | None) -> int:
@@ -397,18 +359,3 @@ def _by_month(series: Series, zone: tzinfo) -> Series:
         [(series.buckets[part.start][0], sum(counts[part])) for part in parts],
         None if previous is None else [sum(previous[part]) for part in parts],
     )
-
-
-def _graph_rows(clicks: Clicks, reader_zone: tzinfo) -> Sequence[dict[str, object]]:
-    time_format = "%Y-%m-%d" if clicks.interval == "day" else "%Y-%m-%d %H:%M"
-    zone = clicks.zone if clicks.interval == "day" else reader_zone  # as on the page
-    rows: list[dict[str, object]] = [
-        {clicks.interval: at.astimezone(zone).strftime(time_format), "clicks": count}
-        for at, count in clicks.series.buckets
-    ]
-    # The previous month may have more days. They get rows without a date, so that the column adds up to its total.
-    previous = clicks.series.previous or []
-    rows += [{} for _ in previous[len(rows) :]]
-    for row, count in zip(rows, previous, strict=False):
-        row["period_before"] = count
-    return rows

@@ -14,6 +14,9 @@ from urlshortener.messages import Message
 _DAY = timedelta(days=1)
 _MAX_VALUE_LENGTH = 64
 
+ALL_TIME = "all"
+"""A period that only the page of a tag has."""
+
 PERIODS = {
     "today": Message("Today"),
     "week": Message("This week"),
@@ -54,12 +57,13 @@ class View:
     """What a page shows. It is encoded in the URL, so that a view can be shared."""
 
     path: str  # of the page
-    period: str  # a key of PERIODS, or `all` for a tag; empty if `dates` is set
+    period: str  # a key of PERIODS, or ALL_TIME; empty if `dates` is set
     dates: tuple[date, date] | None = None  # the first and the last day
     value: tuple[str, str] | None = None  # a dimension and a value: show only clicks with this value
     is_explained: bool = False
     start: str = ""  # the name at which the list of tags begins
     is_sorted: bool = False  # whether the list of tags is sorted by clicks
+    first_day: date | None = None  # on which the period ALL_TIME begins; not in the URL
 
     @classmethod
     def read(

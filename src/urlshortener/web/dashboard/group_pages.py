@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from datetime import date
 from itertools import islice
 from typing import Any
 
@@ -13,6 +14,7 @@ from starlette.responses import Response
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService
+from urlshortener.analytics.time_series import MAX_BUCKETS
 from urlshortener.errors import NotFound
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import MAX_TAG_LENGTH, TagSummary, normalise_tag
@@ -27,15 +29,16 @@ from urlshortener.web.dashboard.click_tables import (
     table_by_source,
     time_columns,
 )
-from urlshortener.web.dashboard.clicks import ClicksReader, csv_download, format_period, time_limit
+from urlshortener.web.dashboard.clicks import ClicksReader, format_period, time_limit
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks, render_totals
-from urlshortener.web.dashboard.clicks_view import PERIODS, View
+from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
+from urlshortener.web.dashboard.downloads import csv_download, download_clicks
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
-_ALL_TIME = "all"  # a period that only the page of a tag has
+_MAX_LINKS_FOR_HISTORY = 25  # "All time" reads about a hundred records for each link
 _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the query parameter `csv`
 _TAGS_ON_A_PAGE = 50
 _MAX_DOWNLOAD_SECONDS = 25.0
@@ -111,12 +114,24 @@ class GroupPages:
         """Show the clicks on the links with a tag. With the parameter `total`, send cells for the list of tags."""
         group = await self._analytics.find_group(normalise_tag(request.path_params["tag"], "tag"))
         periods = self._clicks.group_periods()
-        view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], [*periods, _ALL_TIME])
-        if view.period == _ALL_TIME:
-            return await self._show_all_time(request, principal, replace(view, value=None), group)
+        view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], [*periods, ALL_TIME])
+        if view.period == ALL_TIME:
+            view = replace(view, first_day=await self._first_day_of_history(principal, group))
+            if view.first_day is None:
+                return await self._show_totals(request, principal, replace(view, value=None), group)
         if "total" in request.query_params:
             return await render("tag_total.html", total=await self._clicks.read_total(view, group), group=group)
         return await self._show(request, principal, view, group)
+
+    async def _first_day_of_history(self, principal: Principal, group: LinkGroup) -> date | None:
+        """Return when the first link was created, or None if the group is too large or too old for a graph."""
+        if len(group.codes) > _MAX_LINKS_FOR_HISTORY:
+            return None
+        links = (await find_links(self._links, principal, group.codes)).values()
+        zone, today = self._analytics.zone, self._analytics.today
+        first = min([today, *(link.created_at.astimezone(zone).date() for link in links)])
+        fits_series = (today - first.replace(day=1)).days < MAX_BUCKETS
+        return first if fits_series and first >= self._analytics.first_day else None
 
     async def _show(self, request: Request, principal: Principal, view: View, group: LinkGroup | None) -> Response:
         """Return the page, a CSV file, or only the clicks for a page that is open."""
@@ -128,7 +143,7 @@ class GroupPages:
         part = await render_clicks(view, clicks, explanation, reader_zone(request), links=links)
         return await self._respond(request, view, group, part)
 
-    async def _show_all_time(self, request: Request, principal: Principal, view: View, group: LinkGroup) -> Response:
+    async def _show_totals(self, request: Request, principal: Principal, view: View, group: LinkGroup) -> Response:
         """Like `_show`, for the totals of the links with a tag. They have no graph and no breakdowns."""
         totals = await self._clicks.read_all_time_by_link(group)
         if content := request.query_params.get("csv"):
@@ -149,7 +164,7 @@ class GroupPages:
             "group.html",
             clicks=part,
             view=view,
-            periods={**self._clicks.group_periods(), _ALL_TIME: Message("All time")} if group else PERIODS,
+            periods={**self._clicks.group_periods(), ALL_TIME: Message("All time")} if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None),
             group=group,
             all_links=ListView(),
@@ -159,7 +174,8 @@ class GroupPages:
         """Send the table that the query parameter `csv` names."""
         content, name = request.query_params["csv"], group.tag if group else "all"
         if content not in _TABLES:
-            return await self._clicks.download(view, group or ALL_LINKS, name, content, reader_zone(request))
+            clicks = await self._clicks.read(view, group or ALL_LINKS)
+            return download_clicks(clicks, view, name, content, reader_zone(request))
         period, _ = self._clicks.periods(view, is_group=group is not None)
         async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
             clicked = clicked_links(self._analytics, self._links, principal, group, period=period, value=view.value)

@@ -31,7 +31,7 @@ ADVICE = Message("To create more, use the command `urlshortener import`.")
 
 COLUMNS = {
     "url": Message("Target URL"),
-    "code": Message("Short link"),
+    "code": Message("Short link (code)"),
     "title": Message("Title"),
     "tags": Message("Tags"),
     "note": Message("Note"),
@@ -113,6 +113,8 @@ class LinkTable:
                 _use_column(cells, choice, column[1:])
             else:
                 unused.append(column)
+        if tags := "".join(form["common_tags"]):
+            _use_column(cells, "tags", [url and tags for url in cells["url"]])
         rows = list(zip(*cells.values(), strict=True))
         numbers = [*map(int, re.findall("[0-9]{1,9}", " ".join(form["numbers"]))), *rest.numbers]
         is_numbered = len(numbers) == len(rows)  # a form from the previous version has no numbers
@@ -204,7 +206,7 @@ def _with_english_names(names: Sequence[str]) -> Sequence[str]:
     """Replace translated names of the main columns with the English ones, unless the table has that column already."""
     unknown = unknown_columns(names)
     missing = [column for column in (*_ALWAYS_SHOWN, "note") if not any(find(name, [column]) for name in names)]
-    labels = {**COLUMNS, "code": Message("Code")}  # a column "Short link" usually has whole URLs
+    labels = {**COLUMNS, "code": Message("Code")}
     by_label = {translate(labels[column]).lower(): column for column in missing}
     return [by_label.pop(name.lower(), name) if name in unknown else name for name in names]
 

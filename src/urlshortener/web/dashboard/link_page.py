@@ -23,6 +23,7 @@ from urlshortener.web.dashboard.change_descriptions import describe, find_target
 from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.clicks_view import PERIODS, View
+from urlshortener.web.dashboard.downloads import download_clicks
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_form import (
     FORWARD_QUERY_LABELS,
@@ -139,7 +140,7 @@ class LinkPages:
     async def _show_clicks(self, request: Request, principal: Principal, link: Link) -> Response:
         zone, view = reader_zone(request), self._view(request, link)
         if content := request.query_params.get("csv"):
-            return await self._clicks.download(view, link.code, link.code, content, zone)
+            return download_clicks(await self._clicks.read(view, link.code), view, link.code, content, zone)
         clicks, explanation, history = await asyncio.gather(
             self._clicks.read(view, link.code),
             self._clicks.explain(view, link.code),

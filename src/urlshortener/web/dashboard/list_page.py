@@ -18,7 +18,7 @@ from urlshortener.principal import Principal, Role
 from urlshortener.web.csv_export import export_links
 from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.changes import FailedChange, Undo, message_of
-from urlshortener.web.dashboard.clicks import csv_headers
+from urlshortener.web.dashboard.downloads import csv_headers
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import read_counts
 from urlshortener.web.dashboard.link_form import (

@@ -45,9 +45,9 @@ class LiveHistory:
         return any(starmap(_has_waited, pairwise(self._samples)))
 
     @property
-    def is_delayed(self) -> bool:
-        """Like `has_delays`, but only for the last two samples."""
-        return len(self._samples) > 1 and _has_waited(self._samples[-2], self._samples[-1])
+    def keeps_up(self) -> bool:
+        """Whether there is a previous sample, and the clicks that were waiting then have been counted."""
+        return len(self._samples) > 1 and not _has_waited(self._samples[-2], self._samples[-1])
 
     def counted_by_second(self) -> list[int]:
         """Return the clicks that were counted in each second. Between two samples, they are spread evenly."""
