@@ -179,10 +179,11 @@ def _wait_for_tag_sums(run: Run, name: str, service: Service) -> None:
 
 def _measure_first_views(run: Run, what: str, service: Service) -> None:
     """View more tags in turn than the service keeps in memory, so that each view is like the first."""
-    paths = [f"/ui/tags/{tag}" for tag in (_LARGE_TAG, *_TAGS[1:])]
+    paths = [f"/ui/tags/{tag}" for tag in (_LARGE_TAG, f"{_SMALL_TAG}?period=all", *_TAGS[1:])]
     with signed_in(service.urls[0]) as client:
         rounds = [[response_ms(client, path) for path in paths] for _ in range(run.scaled(_FIRST_VIEWS) + 1)]
-    _add_p95(run, f"{what}: a tag", [took for times in rounds for took in times[1:]], _FAST_MS)
+    _add_p95(run, f"{what}: a tag", [took for times in rounds for took in times[2:]], _FAST_MS)
+    _add_p95(run, f"{what}: a tag with 25 links, all time", [times[1] for times in rounds], _FAST_MS)
     _add_p95(run, f"{what}: a tag with 4,800 links", [times[0] for times in rounds], _FAST_MS)
 
 

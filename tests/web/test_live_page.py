@@ -46,7 +46,9 @@ async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
     await stats.record([access_event("cat", 0, clock.at)])
     assert "Open a short link" in text_of(await browser.get("/ui/live"))
     await stats.record([access_event("cat", number, clock.at) for number in (1, 2)])
-    assert "shows 2 clicks" in text_of(await browser.get("/ui/live"))
+    clock.advance(seconds=1)
+    page = text_of(await browser.get("/ui/live"))
+    assert "last minute shows 2 clicks" in page and "last 24 hours shows 3 clicks" in page
     clock.advance(hours=15)  # past midnight
     page = text_of(await browser.get("/ui/live"))
     assert "Counted0" in page and "shows 2 clicks" in page

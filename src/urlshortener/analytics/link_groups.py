@@ -35,7 +35,8 @@ _STORED_DAYS = 60  # the page of a tag shows up to 30 days, and compares them wi
 _STORED_DAYS_IN_DETAIL = 31  # the comparison needs only totals, except around its last day
 _MAX_IN_MEMORY = 8  # the sums of a tag may need a few megabytes
 _MAX_ADJUSTED_LINKS = 25  # if more links have gained or lost a tag, its days are added up again
-_DAYS_PER_STEP = 4
+_RECORDS_PER_READ = 1_000
+_MIN_DAYS_PER_READ = 4
 _RECORDS_PER_STEP = 100
 _CHECK_SECONDS = 2.0  # how often sums are checked for new clicks; in between, all parts of a page use the same sums
 
@@ -285,7 +286,7 @@ class LinkGroups:
     async def _fill(self, sums: Sums, days: range, today: int, detail: Detail) -> None:
         """Add up the days that are missing, or that have too little detail."""
         missing = [day for day in days if day not in sums.by_day or sums.by_day[day].detail < detail]
-        for step in _steps(missing):
+        for step in _steps(missing, max(_MIN_DAYS_PER_READ, _RECORDS_PER_READ // (len(sums.codes) or 1))):
             if detail is Detail.TOTALS:
                 sums.by_day.update(await self._add_up_totals(sums.codes, step, today))
             else:
@@ -326,11 +327,11 @@ class LinkGroups:
         return records
 
 
-def _steps(days: Sequence[int]) -> Sequence[range]:
-    """Split sorted days into short ranges of consecutive days."""
+def _steps(days: Sequence[int], max_length: int) -> Sequence[range]:
+    """Split sorted days into ranges of consecutive days."""
     steps: list[range] = []
     for day in days:
-        if steps and steps[-1].stop == day and len(steps[-1]) < _DAYS_PER_STEP:
+        if steps and steps[-1].stop == day and len(steps[-1]) < max_length:
             steps[-1] = range(steps[-1].start, day + 1)
         else:
             steps.append(range(day, day + 1))
