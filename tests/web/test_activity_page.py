@@ -54,11 +54,10 @@ async def test_deleted_and_disabled_links_can_be_brought_back(browser: httpx.Asy
     await browser.post("/ui/links/cat", data={"action": "disable"})
     await browser.post("/ui/links/dog", data={"delete": "yes"})
     page = await browser.get("/ui/activity?name=admin")
-    forms = re.findall('<form method="post" action="(/ui/(?:change|links/cat))">(.*?)</form>', page.text)
+    forms = re.findall('action="(/ui/activity[^"]+)".*?<button class="plain" name="(.*?)" value="(.*?)"', page.text)
     assert len(forms) == 2
-    for action, fields in forms:
-        await browser.post(action, data=dict(re.findall('name="(.*?)" value="(.*?)"', fields)))
-    text = text_of(await browser.get("/ui/activity?name=admin"))
+    for action, name, code in forms:
+        text = text_of(await browser.post(action, data={name: code}, follow_redirects=True))
     assert "has been restored since then" in text and "has been enabled since then" in text
 
 

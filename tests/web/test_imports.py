@@ -88,9 +88,17 @@ async def test_rows_are_counted_from_one_if_their_numbers_are_invalid(browser: h
     assert "cannot be created yet: row 2." in text_of(await send(browser, corrected(page, "2 3", numbers)))
 
 
-async def test_tags_are_added_to_all_links_of_a_table(browser: httpx.AsyncClient) -> None:
-    fields = [field for field in _Form((await check(browser, TABLE)).text).fields if field[0] != "common_tags"]
-    await send(browser, fields, common_tags="spring")
+async def test_tags_are_added_to_all_parts_of_a_table_and_corrected_in_one_field(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name in ("imports.PART_ROWS", "imports._SHOWN_ROWS", "import_table.PART_ROWS"):
+        monkeypatch.setattr(f"urlshortener.web.dashboard.{name}", 1)
+    fields = _Form((await check(browser, TABLE)).text).fields
+    assert (await send(browser, fields, added_tags="x" * 257)).status_code == 422
+    invalid = await send(browser, fields, added_tags="x" * 65)
+    assert "A tag must have 1 to 64 characters" in text_of(invalid)
+    progress = await send(browser, corrected(invalid, "x" * 65, "spring, mail"))
+    assert (await send(browser, _Form(progress.text).fields)).status_code == 303
     assert len(await found(browser, tag="spring")) == 2
     assert await found(browser, tag="sale") == ["ant"]
 

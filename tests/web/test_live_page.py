@@ -101,11 +101,11 @@ def test_the_clicks_of_a_long_outage_appear_when_it_ends() -> None:
     history.add(0, counted=1_000, waiting=7)
     for second in range(1, 70):
         history.repeat_last(second)
-    assert not history.keeps_up
+    assert not history.is_keeping_up
     history.add(70, counted=1_700, waiting=0)
     assert history.counted_by_second() == [0] * 59 + [700]
     assert history.waiting_by_second() == [7] * 59 + [0]
-    assert history.has_delays and history.keeps_up
+    assert history.has_delays and history.is_keeping_up
 
 
 async def test_only_the_systems_are_shown_while_sessions_cannot_be_checked(

@@ -80,7 +80,7 @@ class _Entry:
 
     sums: Sums
     selection: Sequence[str] = ()  # the links that were last chosen, if the tag has more than MAX_LINKS
-    merged_months: Sums = field(default_factory=Sums)  # the last ones that were read; their clicks no longer change
+    merged_months: Sums = field(default_factory=Sums)  # cached, because their clicks no longer change
     next_check: float = -math.inf
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)  # so that requests at the same time read a day only once
 

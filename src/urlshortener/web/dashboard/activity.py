@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import pairwise
+from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -14,12 +15,16 @@ from urlshortener.accounts.people import People
 from urlshortener.errors import NotFound
 from urlshortener.link_key import is_link_key
 from urlshortener.links.history import ActivityEntry, ChangeCursor
+from urlshortener.links.link import Change
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
+from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.change_descriptions import describe
+from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import find_links
-from urlshortener.web.dashboard.render import reader_zone, render
+from urlshortener.web.dashboard.render import reader_zone, redirect, render
+from urlshortener.web.public_url import PublicUrl
 
 _CHANGES_ON_A_PAGE = 15
 _MAX_RECENT_LINKS = 5
@@ -32,10 +37,11 @@ _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 class ActivityPage:
     """Finds changes by name, so it also works for people who were removed and keys that were revoked."""
 
-    def __init__(self, links: LinkService, people: People, keys: ApiKeys) -> None:
+    def __init__(self, links: LinkService, people: People, keys: ApiKeys, public_url: PublicUrl) -> None:
         self._links = links
         self._people = people
         self._keys = keys
+        self._public_url = public_url
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the latest links and changes of the person or key in the query parameter `name`."""
@@ -57,6 +63,7 @@ class ActivityPage:
             "activity.html",
             name=name,
             names=names,
+            page_url=_page_url(request),
             people=[person for person in people if person.email == name],
             keys=[key for key in keys if key.principal_name == name],
             created=created,
@@ -68,6 +75,16 @@ class ActivityPage:
             describe=describe,
             zone=reader_zone(request),
         )
+
+    async def submit(self, request: Request, principal: Principal) -> Response:
+        """Restore or enable a link, and show the same page again."""
+        form = await read_form(request)
+        if "restore" in form:
+            await self._links.restore(principal, form["restore"])
+        else:
+            own_hosts = self._public_url.own_hosts(request.scope)
+            await self._links.update(principal, form.get("enable", ""), Change(enabled=True), own_hosts)
+        return redirect(_page_url(request))
 
     async def _find_safe_versions(
         self, principal: Principal, name: str, entries: Sequence[ActivityEntry]
@@ -85,6 +102,11 @@ class ActivityPage:
                 if changes and history.next is None and history.created_by != name:  # it replaced the first target
                     versions[code].append(changes[-1].version)
         return versions
+
+
+def _page_url(request: Request) -> str:
+    query = {name: text[:_MAX_NAME_LENGTH] for name in ("name", "before") if (text := request.query_params.get(name))}
+    return f"{ACTIVITY}?{urlencode(query)}"
 
 
 def _format_cursor(cursor: ChangeCursor) -> str:

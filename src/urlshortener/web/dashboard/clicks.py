@@ -64,7 +64,7 @@ class Clicks:
     has_ended: bool  # whether the period is over
     read_at: datetime
     series_start: date | None  # set if the first days of the period are too old for the series
-    has_only_months: bool  # whether the series has whole months on single days, so that only `graph` can be shown
+    has_only_months: bool  # whether `series` lists merged months as their first days, so only `graph` may be shown
 
     @property
     def previous_total(self) -> int | None:
@@ -218,7 +218,7 @@ class ClicksReader:
         )
         first_day = self._first_day_of_graph(view)
         is_shortened = period.start < first_day
-        has_only_months = bool(view.first_day) and max(period.start, first_day) < self._analytics.first_single_day
+        has_only_months = bool(view.all_time_start) and max(period.start, first_day) < self._analytics.first_single_day
         is_by_month = has_only_months or len(series.buckets) > _MAX_POINTS
         return Clicks(
             all_time,
@@ -265,12 +265,12 @@ class ClicksReader:
         """Return the first day that the graph can show. Earlier clicks are only kept as sums."""
         if view.value is not None:
             return self._analytics.first_single_day
-        return self._analytics.first_day if view.first_day else self._analytics.first_series_day
+        return self._analytics.first_day if view.all_time_start else self._analytics.first_series_day
 
     def periods(self, view: View, *, is_group: bool) -> tuple[Period, Period | None]:
         """Return the period of a view, and the one to compare it with. Raises InvalidParameter like `read`."""
-        if view.first_day is not None:
-            return self._analytics.period(view.first_day), None
+        if view.all_time_start is not None:
+            return self._analytics.period(view.all_time_start), None
         if view.dates is None:
             start, days = days_of(view.period, self._analytics.today)
             period = self._analytics.period(start)

@@ -63,7 +63,7 @@ class View:
     is_explained: bool = False
     start: str = ""  # the name at which the list of tags begins
     is_sorted: bool = False  # whether the list of tags is sorted by clicks
-    first_day: date | None = None  # on which the period ALL_TIME begins; not in the URL
+    all_time_start: date | None = None  # the first day of the period ALL_TIME; not in the URL
 
     @classmethod
     def read(

@@ -38,7 +38,7 @@ from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
-_MAX_LINKS_FOR_HISTORY = 25  # "All time" reads about a hundred records for each link
+_MAX_LINKS_FOR_GRAPH = 25  # "All time" reads about a hundred records for each link
 _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the query parameter `csv`
 _TAGS_ON_A_PAGE = 50
 _MAX_DOWNLOAD_SECONDS = 25.0
@@ -116,16 +116,16 @@ class GroupPages:
         periods = self._clicks.group_periods()
         view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], [*periods, ALL_TIME])
         if view.period == ALL_TIME:
-            view = replace(view, first_day=await self._first_day_of_history(principal, group))
-            if view.first_day is None:
+            view = replace(view, all_time_start=await self._start_of_all_time(principal, group))
+            if view.all_time_start is None:
                 return await self._show_totals(request, principal, replace(view, value=None), group)
         if "total" in request.query_params:
             return await render("tag_total.html", total=await self._clicks.read_total(view, group), group=group)
         return await self._show(request, principal, view, group)
 
-    async def _first_day_of_history(self, principal: Principal, group: LinkGroup) -> date | None:
+    async def _start_of_all_time(self, principal: Principal, group: LinkGroup) -> date | None:
         """Return when the first link was created, or None if the group is too large or too old for a graph."""
-        if len(group.codes) > _MAX_LINKS_FOR_HISTORY:
+        if len(group.codes) > _MAX_LINKS_FOR_GRAPH:
             return None
         links = (await find_links(self._links, principal, group.codes)).values()
         zone, today = self._analytics.zone, self._analytics.today

@@ -16,6 +16,7 @@ import msgspec
 
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.field_synonyms import find
+from urlshortener.links.tags import split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import TableRow, read_table
@@ -27,6 +28,7 @@ from urlshortener.web.translation import translate
 MAX_ROWS = 100_000
 PART_ROWS = 1_000
 """How many rows are checked, shown and created in one request."""
+MAX_ADDED_TAGS_LENGTH = 256
 ADVICE = Message("To create more, use the command `urlshortener import`.")
 
 COLUMNS = {
@@ -67,6 +69,7 @@ class LinkTable:
     numbers: Sequence[int]  # of the rows, as in the spreadsheet that they came from
     unused: Sequence[Sequence[str]] = ()  # unknown columns: the name, followed by a cell for each row
     warnings: Sequence[str] = ()
+    added_tags: str = ""  # separated by commas; added to every link
 
     @classmethod
     def read(cls, content: bytes) -> "LinkTable":
@@ -113,12 +116,13 @@ class LinkTable:
                 _use_column(cells, choice, column[1:])
             else:
                 unused.append(column)
-        if tags := "".join(form["common_tags"]):
-            _use_column(cells, "tags", [url and tags for url in cells["url"]])
         rows = list(zip(*cells.values(), strict=True))
         numbers = [*map(int, re.findall("[0-9]{1,9}", " ".join(form["numbers"]))), *rest.numbers]
         is_numbered = len(numbers) == len(rows)  # a form from the previous version has no numbers
-        return cls(list(cells), rows, numbers if is_numbered else range(1, len(rows) + 1), unused)
+        tags = "".join(form["added_tags"])
+        if len(tags) > MAX_ADDED_TAGS_LENGTH:
+            raise InvalidBody(Message("The tags must have at most %(max)s characters.", max=MAX_ADDED_TAGS_LENGTH))
+        return cls(list(cells), rows, numbers if is_numbered else range(1, len(rows) + 1), unused, added_tags=tags)
 
     @property
     def text(self) -> str:
@@ -149,12 +153,14 @@ class LinkTable:
         """Return a table with only these rows, in this order."""
         unused = [[column[0], *(column[position + 1] for position in positions)] for column in self.unused]
         rows = [self.rows[position] for position in positions]
-        return LinkTable(self.columns, rows, [self.numbers[position] for position in positions], unused)
+        numbers = [self.numbers[position] for position in positions]
+        return LinkTable(self.columns, rows, numbers, unused, added_tags=self.added_tags)
 
     def links(self, zone: tzinfo) -> Mapping[int, NewLink | InvalidRequest]:
         """Return the link or the error of each row that is not empty, by its position."""
         found = read_links(format_rows([self.columns, *self.rows]), zone)
-        return {row.number - 2: _with_schemes(row.link) for row in found}
+        tags = split_tags(self.added_tags)
+        return {row.number - 2: _complete(row.link, tags) for row in found}
 
 
 def _unpack(text: str) -> _PackedRows:
@@ -235,8 +241,10 @@ def _without_name(names: Sequence[str], rows: Sequence[TableRow]) -> Iterable[st
                 return
 
 
-def _with_schemes(link: NewLink | InvalidRequest) -> NewLink | InvalidRequest:
+def _complete(link: NewLink | InvalidRequest, added_tags: Sequence[str]) -> NewLink | InvalidRequest:
+    """Add these tags to a link, and schemes to its URLs if they have none."""
     if isinstance(link, InvalidRequest):
         return link
     expired_url = link.expired_url and with_scheme(link.expired_url)
-    return dataclasses.replace(link, url=with_scheme(link.url), expired_url=expired_url)
+    tags = [*(link.tags or ()), *added_tags] if added_tags else link.tags
+    return dataclasses.replace(link, url=with_scheme(link.url), expired_url=expired_url, tags=tags)

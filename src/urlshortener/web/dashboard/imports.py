@@ -19,7 +19,14 @@ from urlshortener.principal import Principal
 from urlshortener.web.csv_export import csv_file
 from urlshortener.web.dashboard import IMPORT
 from urlshortener.web.dashboard.forms import read_parts
-from urlshortener.web.dashboard.import_table import ADVICE, CHOICES, COLUMNS, PART_ROWS, LinkTable
+from urlshortener.web.dashboard.import_table import (
+    ADVICE,
+    CHOICES,
+    COLUMNS,
+    MAX_ADDED_TAGS_LENGTH,
+    PART_ROWS,
+    LinkTable,
+)
 from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
@@ -240,6 +247,7 @@ async def _progress_page(
         state=state,
         total=state.done + len(state.pending_rows(table)),
         rest=await asyncio.to_thread(table.pack),
+        added_tags=table.added_tags,
         only_valid=only_valid,
         problem=problem and problem.message,
         delay_seconds=delay,
@@ -265,6 +273,7 @@ async def _table_page(
         count=await asyncio.to_thread(sum, map(any, table.rows)),
         shown=_SHOWN_ROWS,
         labels=CHOICES,
+        max_tags_length=MAX_ADDED_TAGS_LENGTH,
         problem=problem,
         created_url=created and f"{IMPORT}/{created}",
     )

@@ -45,7 +45,7 @@ class LiveHistory:
         return any(starmap(_has_waited, pairwise(self._samples)))
 
     @property
-    def keeps_up(self) -> bool:
+    def is_keeping_up(self) -> bool:
         """Whether there is a previous sample, and the clicks that were waiting then have been counted."""
         return len(self._samples) > 1 and not _has_waited(self._samples[-2], self._samples[-1])
 

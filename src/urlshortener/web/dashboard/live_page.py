@@ -23,6 +23,7 @@ from urlshortener.web.dashboard.render import reader_zone, render
 
 _KEPT_SECONDS = 0.9  # the page asks every second
 _MAX_LOOKUP_SECONDS = 0.5
+_SHOWN_HOURS = 24
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,5 +127,5 @@ class LivePage:
             return
         if waiting is None:
             self._unknown_at = loop_time
-        self._counts = LiveCounts(self._now(), counted, waiting, [count for _, count in hours.buckets])
+        self._counts = LiveCounts(self._now(), counted, waiting, [count for _, count in hours.buckets[-_SHOWN_HOURS:]])
         self._history.add(loop_time, counted, waiting or 0)

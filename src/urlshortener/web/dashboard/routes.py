@@ -77,6 +77,7 @@ def dashboard_routes(
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url)
     live = LivePage(links, analytics, explainer, systems, now)
     account = AccountPage(people, sessions, sign_in)
+    activity = ActivityPage(links, people, api_keys, public_url)
     routes = [
         language_route(sign_in),
         *sign_in.routes(),
@@ -96,7 +97,8 @@ def dashboard_routes(
         sign_in.protect(KEYS, keys.submit, "POST", Role.ADMIN),
         sign_in.protect(PEOPLE, people_pages.show, role=Role.ADMIN),
         sign_in.protect(PEOPLE, people_pages.submit, "POST", Role.ADMIN),
-        sign_in.protect(ACTIVITY, ActivityPage(links, people, api_keys).show, role=Role.ADMIN),
+        sign_in.protect(ACTIVITY, activity.show, role=Role.ADMIN),
+        sign_in.protect(ACTIVITY, activity.submit, "POST", Role.ADMIN),
         sign_in.protect(HEALTH, HealthPage(examine).show, role=Role.ADMIN),
         sign_in.protect(ACCOUNT, account.show),
         sign_in.protect(ACCOUNT, account.submit, "POST"),
