@@ -183,7 +183,7 @@ def _measure_first_views(run: Run, what: str, service: Service) -> None:
     with signed_in(service.urls[0]) as client:
         rounds = [[response_ms(client, path) for path in paths] for _ in range(run.scaled(_FIRST_VIEWS) + 1)]
     _add_p95(run, f"{what}: a tag", [took for times in rounds for took in times[2:]], _FAST_MS)
-    _add_p95(run, f"{what}: a tag with 25 links, all time", [times[1] for times in rounds], _FAST_MS)
+    _add_p95(run, f"{what}: a tag with 10 links, all time", [times[1] for times in rounds], _FAST_MS)
     _add_p95(run, f"{what}: a tag with 4,800 links", [times[0] for times in rounds], _FAST_MS)
 
 
@@ -234,7 +234,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "settings of a link": f"/ui/links/{traffic.code_of(count)}?tab=settings",
         "clicks of a tag": f"/ui/tags/{_TAG}",
         "a tag with 4,800 links, all time": f"/ui/tags/{_LARGE_TAG}?period=all",
-        "a tag with 25 links, all time": f"/ui/tags/{_SMALL_TAG}?period=all",
+        "a tag with 10 links, all time": f"/ui/tags/{_SMALL_TAG}?period=all",
         "clicks of all links": "/ui/clicks",
         "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",
         "total of a tag in the list of tags": f"/ui/tags/{_TAG}?period=30d&total=1",
@@ -302,7 +302,7 @@ def _tags_and_totals(count: int) -> list[str]:
         """UPDATE links SET tags = '["campaign-' || substr(code, 2, 2) || '"]' WHERE code < '1'""",
         f"""UPDATE links SET tags = replace(tags, ']', ',"{_LARGE_TAG}"]') WHERE code < '0{len(_TAGS):02x}'""",
         f"""UPDATE links SET tags = replace(tags, ']', ',"{_SMALL_TAG}"]') WHERE code IN """
-        "(SELECT code FROM links WHERE code < '01' ORDER BY code LIMIT 25)",
+        "(SELECT code FROM links WHERE code < '01' ORDER BY code LIMIT 10)",
         """UPDATE links SET tags = '["shop"]' WHERE code >= '3' AND code < '5'""",
         """UPDATE links SET tags = '["unused"]' WHERE code >= '8' AND code < 'c'""",
         """UPDATE links SET tags = '["imported"]' WHERE id IN """

@@ -38,7 +38,7 @@ from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
-_MAX_LINKS_FOR_GRAPH = 25  # "All time" reads about a hundred records for each link
+_MAX_LINKS_FOR_GRAPH = 10  # "All time" reads about a hundred records for each link
 _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the query parameter `csv`
 _TAGS_ON_A_PAGE = 50
 _MAX_DOWNLOAD_SECONDS = 25.0
