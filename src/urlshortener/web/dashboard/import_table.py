@@ -212,7 +212,7 @@ def _with_english_names(names: Sequence[str]) -> Sequence[str]:
     """Replace translated names of the main columns with the English ones, unless the table has that column already."""
     unknown = unknown_columns(names)
     missing = [column for column in (*_ALWAYS_SHOWN, "note") if not any(find(name, [column]) for name in names)]
-    labels = {**COLUMNS, "code": Message("Code")}
+    labels = {**COLUMNS, "code": Message("Code")}  # spreadsheets use this name, not the longer label
     by_label = {translate(labels[column]).lower(): column for column in missing}
     return [by_label.pop(name.lower(), name) if name in unknown else name for name in names]
 
