@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
+from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 
@@ -12,10 +13,12 @@ from tests.analytics.accesses import access
 from tests.analytics.test_repository import CHROME
 from tests.links.stores import migrated_database
 from tests.local_servers.redis import Redis
+from tests.local_servers.waiting import wait_until
 from urlshortener.analytics.access_record import day_number
+from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.day_record import DayClicks, DayRecord
-from urlshortener.analytics.maintenance import archive_days
+from urlshortener.analytics.maintenance import archive_days, archive_days_regularly
 from urlshortener.analytics.redis.connection import RedisClient, RedisServer
 from urlshortener.analytics.redis.repository import RedisAnalytics
 from urlshortener.analytics.repository import AnalyticsRepository
@@ -49,6 +52,21 @@ async def test_a_day_can_be_saved_repeatedly(archive: DayArchive) -> None:
     assert await find(archive, "cat", 20_001, 20_005) == [(20_001, {"1DE": 4})]
     assert await find(archive, "Cat", 0, 30_000) == []
     assert await archive.find_quarter_hours(["cat"], 0, 30_000) == {"cat": [(20_000, {"948": 3})]}
+
+
+async def test_the_job_tells_the_calendar_which_months_were_merged_earlier(archive: DayArchive, tmp_path: Path) -> None:
+    assert await archive.merged_until() == date.min
+    await archive.save(day(2030, 1, 5), {"cat": {"8c": 1}})
+    await archive.clean_up(date(2030, 4, 30), RETENTION)
+    calendar = Calendar(lambda: datetime(2030, 4, 30, tzinfo=UTC), replace(RETENTION, days=timedelta(days=365)))
+    repository = SqliteAnalytics(tmp_path / "stats.db", retention=RETENTION.quarter_hours)
+    job = asyncio.create_task(archive_days_regularly(repository, archive, calendar))
+    try:
+        await asyncio.to_thread(wait_until, lambda: calendar.first_single_day == date(2030, 2, 1), "the job", 30)
+    finally:
+        job.cancel()
+        await asyncio.wait([job])
+        await repository.close()
 
 
 async def test_days_are_merged_into_months(archive: DayArchive) -> None:

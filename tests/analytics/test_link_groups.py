@@ -16,6 +16,7 @@ from tests.analytics.accesses import access
 from tests.links.stores import draft, migrated_database
 from urlshortener.analytics import day_record, link_groups, maintenance
 from urlshortener.analytics.access_record import day_number
+from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.day_record import DayRecord
 from urlshortener.analytics.link_clicks import LinkClicks
@@ -48,10 +49,13 @@ class Zoo:
         self.archive = DayArchive(database)
         self.index = TaggedLinks(SqlLinkRepository(database))
         self.stored = TagSums(database)
+        self.calendar = Calendar(lambda: self.now, RETENTION)
         self.restart()
 
     def restart(self) -> None:
-        self.groups = LinkGroups(self.stats, self.archive, self.index, self.stored, self._seconds, retention=RETENTION)
+        self.groups = LinkGroups(
+            self.stats, self.archive, self.index, self.stored, self._seconds, calendar=self.calendar
+        )
 
     def _seconds(self) -> float:
         return self.now.timestamp()
@@ -74,7 +78,7 @@ class Zoo:
         await self.stats.move_closed_days(self.archive.save)
 
     async def store(self) -> None:
-        await maintenance.store_tag_sums(self.groups, self.now.date, RETENTION)
+        await maintenance.store_tag_sums(self.groups, self.calendar)
 
     async def view(self) -> Mapping[int, int]:
         """Read what the page of `pets` needs for 30 days. Return the clicks of the last 60 days, by day."""
@@ -140,7 +144,7 @@ async def test_the_job_does_not_wait_an_hour_after_a_failure(zoo: Zoo, monkeypat
     monkeypatch.setattr(maintenance, "_RETRY_SUM_SECONDS", 0)
     outcomes = [StoreUnavailable("The database is busy."), RuntimeError("second attempt")]
     with patch.object(zoo.index, "count_by_tag", side_effect=outcomes), pytest.raises(RuntimeError, match="second"):
-        await asyncio.wait_for(maintenance.store_tag_sums_regularly(zoo.groups, zoo.now.date, RETENTION), 10)
+        await asyncio.wait_for(maintenance.store_tag_sums_regularly(zoo.groups, zoo.calendar), 10)
 
 
 @pytest.mark.parametrize("is_archived", [False, True])

@@ -25,6 +25,7 @@ from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.access_record import Access
+from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.link_groups import LinkGroups
@@ -234,13 +235,20 @@ async def archive(migrated: Path, tmp_path: Path) -> AsyncIterator[DayArchive]:
 
 
 def open_analytics(
-    stats: SqliteAnalytics, archive: DayArchive, resolve: Any, clock: Clock, database: Database | None = None
+    stats: SqliteAnalytics,
+    archive: DayArchive,
+    resolve: Any,
+    clock: Clock,
+    database: Database | None = None,
+    *,
+    calendar: Calendar | None = None,
 ) -> Analytics:
     """Open the analytics services. `database` is the links database, which only spaces and tags need."""
     database = database or archive._database
     index = TaggedLinks(SqlLinkRepository(database))
-    groups = LinkGroups(stats, archive, index, TagSums(database), time.monotonic, retention=RETENTION)
-    service = AnalyticsService(stats, archive, resolve, LinkSpaces(database), groups, now=clock, retention=RETENTION)
+    calendar = calendar or Calendar(clock, RETENTION)
+    groups = LinkGroups(stats, archive, index, TagSums(database), time.monotonic, calendar=calendar)
+    service = AnalyticsService(stats, archive, resolve, LinkSpaces(database), groups, calendar=calendar)
 
     async def waiting() -> int:
         return 0
@@ -309,6 +317,12 @@ def people(sessions: Sessions, clock: Clock) -> People:
 
 
 @pytest.fixture
+def calendar(clock: Clock) -> Calendar:
+    """The calendar of the pages. Tests may change its time zone and retention."""
+    return Calendar(clock, RETENTION)
+
+
+@pytest.fixture
 def findings() -> list[Finding]:
     """What the page "Health" shows. Tests may add findings."""
     return []
@@ -322,13 +336,16 @@ async def visitor(
     sessions: Sessions,
     people: People,
     clock: Clock,
+    calendar: Calendar,
     readiness: Readiness,
     findings: list[Finding],
     monkeypatch: pytest.MonkeyPatch,
 ) -> AsyncIterator[httpx.AsyncClient]:
     """A browser that has not signed in."""
     monkeypatch.setattr(clicks, "_MAX_SECONDS", 60.0)  # reading takes longer on a busy machine
-    analytics = open_analytics(stats, archive, links.resolver.resolve_exactly, clock, sessions._database)
+    analytics = open_analytics(
+        stats, archive, links.resolver.resolve_exactly, clock, sessions._database, calendar=calendar
+    )
     origin = PublicUrl(TrustedProxies(PROXIES), "")
 
     async def examine() -> Sequence[Finding]:

@@ -312,7 +312,7 @@ async def test_a_filtered_series_covers_the_days_in_the_time_zone_of_the_service
     stats: SqliteAnalytics, archive: DayArchive, clock: Clock, readiness: Readiness, zone: str, offset: str
 ) -> None:
     analytics = open_analytics(stats, archive, no_database, clock)
-    analytics.service.zone = ZoneInfo(zone)
+    analytics.service.calendar.zone = ZoneInfo(zone)
     async with client_for(analytics.app(readiness)) as client:
         for time in ("", f"T00:00:00{offset}"):
             query = {"interval": "day", "country": "DE", "start": f"2026-11-20{time}", "end": f"2026-11-21{time}"}

@@ -268,32 +268,6 @@ async def test_a_month_is_compared_with_the_month_before(
     assert sum(int(row["period_before"] or 0) for row in table) == days_before
 
 
-@pytest.mark.parametrize("is_merged", [False, True])
-async def test_all_time_of_a_small_tag_has_a_graph_and_breakdowns(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, archive: DayArchive, clock: Clock, is_merged: bool
-) -> None:
-    today = clock.at
-    clock.at = today.replace(month=7, day=10)
-    for code in ("cat", "dog"):
-        await shorten(browser, "https://example.com/", code=code, tags="pets", title=code)
-    clock.at = today
-    for month, day in ((7, 10), (7, 20), (9, 5)):
-        records = {"cat": {"8c": 3, "8b": 1, "0Google": 2}, "dog": {"8c": 1, "0Bing": 1}}
-        await archive.save(day_number(date(2026, month, day)), records)
-    if is_merged:
-        await archive.clean_up(today.date(), RETENTION)
-    await stats.record([access_event("dog", 1, today - timedelta(hours=1))])
-
-    page = await browser.get("/ui/tags/pets?period=all")
-    assert figures(page)["Clicks by people"] == "10" and "Previous period" not in figures(page)
-    assert "cat6 dog4" in text_of(page) and "Google6" in text_of(page)
-    table = (await browser.get(follow(page, "Clicks by month"))).text.split()
-    assert table == ["\ufeffmonth,clicks", "2026-07,6", "2026-08,0", "2026-09,3", "2026-10,0", "2026-11,1"]
-    assert figures(await browser.get("/ui/tags/pets?period=all&source=Bing"))["Clicks by people"] == "3"
-    await browser.post("/ui/links/cat", data={"delete": "yes"})
-    assert figures(await browser.get("/ui/tags/pets?period=all"))["Clicks by people"] == "4"
-
-
 async def test_all_time_of_a_new_tag_begins_with_its_first_link(campaign: httpx.AsyncClient, clock: Clock) -> None:
     clock.advance(days=2)
     page = await campaign.get("/ui/tags/pets?period=all")

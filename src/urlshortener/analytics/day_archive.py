@@ -9,13 +9,13 @@ from functools import cache, partial
 from typing import Any, TypeVar
 
 import msgspec
-from sqlalchemy import Executable, Table, and_, bindparam, delete, select, tuple_, union_all
+from sqlalchemy import Executable, Table, and_, bindparam, delete, func, select, tuple_, union_all
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.analytics.access_record import DAYS_OPEN, date_of, day_number
 from urlshortener.analytics.day_record import DayClicks, DayRecord, merge, only_quarter_hours, without_quarter_hours
 from urlshortener.analytics.repository import AnalyticsRepository
-from urlshortener.database.base import Database, RowRefused
+from urlshortener.database.base import Database, RowRefused, fetch_all
 from urlshortener.database.schema import link_days, link_months, link_quarter_hours
 from urlshortener.errors import StoreUnavailable
 from urlshortener.messages import Message
@@ -110,6 +110,11 @@ class DayArchive:
             pass
         await self._delete_before(link_quarter_hours, day_number(today - retention.quarter_hours))
         await self._delete_before(link_months, day_number(retention.first_day(today)))
+
+    async def merged_until(self) -> date:
+        """Return the day after the last merged month, or `date.min` if there is none."""
+        ((day,),) = await self._database.read(partial(fetch_all, statement=select(func.max(link_months.c.day))))
+        return date.min if day is None else next_month(date_of(day))
 
     async def _merge_month(self, before: int) -> bool:
         """Merge the days of the oldest month for some links. Return whether there was anything to merge."""

@@ -96,7 +96,7 @@ class CountExplainer:
 
         Raises StoreUnavailable if the counts cannot be read.
         """
-        today = self._analytics.period(self._analytics.today)
+        today = self._analytics.calendar.period(self._analytics.calendar.today)
         counted = await self._analytics.count_all_spaces(today)
         return counted, await self._waiting()
 

@@ -8,8 +8,9 @@ from dataclasses import dataclass, field, replace
 from itertools import chain, compress, repeat, zip_longest
 from typing import Protocol
 
-from urlshortener.analytics.access_record import DAYS_OPEN, date_of, day_number
-from urlshortener.analytics.day_archive import DayArchive, Retention, may_be_archived, read_daily_clicks
+from urlshortener.analytics.access_record import DAYS_OPEN, day_number
+from urlshortener.analytics.calendar import Calendar
+from urlshortener.analytics.day_archive import DayArchive, may_be_archived, read_daily_clicks
 from urlshortener.analytics.day_record import (
     ALL_LINKS,
     BOTS,
@@ -125,14 +126,14 @@ class LinkGroups:
         stored: TagSums,
         clock: Callable[[], float],
         *,
-        retention: Retention,
+        calendar: Calendar,
     ) -> None:
         self._repository = repository
         self._archive = archive
         self._index = index
         self._stored = stored
         self._clock = clock
-        self._retention = retention
+        self._calendar = calendar
         self._entries: OrderedDict[str, _Entry] = OrderedDict()
 
     async def find(self, tag: str) -> LinkGroup:
@@ -204,7 +205,7 @@ class LinkGroups:
             days = range(days.start, min(days.stop, last + 1))
             await self._adjust(entry.sums, group, today)
             await self._set_links(entry.sums, group, today)
-            first_single_day = day_number(self._retention.first_single_day(date_of(today)))
+            first_single_day = day_number(self._calendar.first_single_day)
             single_days = range(max(days.start, first_single_day), days.stop)
             await self._fill(entry.sums, single_days, today, detail)
             months = await self._merged_months(entry, range(days.start, min(days.stop, first_single_day)), today)

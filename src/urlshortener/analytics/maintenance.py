@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import date, datetime, timedelta
 
 from urlshortener.analytics.access_record import day_number
+from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.link_groups import LinkGroups
@@ -48,16 +49,15 @@ async def clean_up_regularly(repository: AnalyticsRepository, now: Callable[[], 
         await asyncio.sleep(_CLEAN_UP_SECONDS)
 
 
-async def archive_days_regularly(
-    repository: AnalyticsRepository, archive: DayArchive, today: Callable[[], date], retention: Retention
-) -> None:
+async def archive_days_regularly(repository: AnalyticsRepository, archive: DayArchive, calendar: Calendar) -> None:
     """Every hour, move the records of closed days to the archive, and delete expired records, until cancelled.
 
     A day is closed when it can no longer receive events. Several replicas may do this at the same time.
     """
     while True:
         try:
-            await archive_days(repository, archive, today(), retention)
+            calendar.merged_until = await archive.merged_until()
+            await archive_days(repository, archive, calendar.today, calendar.retention)
         except Unavailable:
             LOG.info("tidy_postponed")
         await asyncio.sleep(_ARCHIVE_SECONDS)
@@ -71,12 +71,12 @@ async def archive_days(repository: AnalyticsRepository, archive: DayArchive, tod
     await archive.clean_up(today, retention)
 
 
-async def store_tag_sums_regularly(groups: LinkGroups, today: Callable[[], date], retention: Retention) -> None:
+async def store_tag_sums_regularly(groups: LinkGroups, calendar: Calendar) -> None:
     """Every hour, update the stored sums of the tags with many links, until cancelled."""
     await asyncio.sleep(_FIRST_SUM_SECONDS)
     while True:
         try:
-            await store_tag_sums(groups, today, retention)
+            await store_tag_sums(groups, calendar)
         except Unavailable:
             LOG.info("tag_sums_postponed")
             await asyncio.sleep(_RETRY_SUM_SECONDS)
@@ -84,12 +84,12 @@ async def store_tag_sums_regularly(groups: LinkGroups, today: Callable[[], date]
             await asyncio.sleep(_SUM_SECONDS)
 
 
-async def store_tag_sums(groups: LinkGroups, today: Callable[[], date], retention: Retention) -> None:
+async def store_tag_sums(groups: LinkGroups, calendar: Calendar) -> None:
     """Update the stored sums. If this fails for one tag, continue with the next one."""
     started, tags = time.monotonic(), await groups.choose_stored_tags()
     for tag in tags:
         try:
-            await groups.store(tag, day_number(retention.first_single_day(today())), day_number(today()))
+            await groups.store(tag, day_number(calendar.first_single_day), day_number(calendar.today))
         except Unavailable:
             LOG.info("tag_sums_postponed")
         await asyncio.sleep(_PAUSE_BETWEEN_TAGS_SECONDS)

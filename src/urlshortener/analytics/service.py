@@ -4,11 +4,13 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, timedelta, tzinfo
+from datetime import datetime, timedelta, tzinfo
 from itertools import islice
 
-from urlshortener.analytics.access_record import date_of, day_number, day_of, quarter_hours_between
-from urlshortener.analytics.day_archive import DayArchive, Retention, may_be_archived, next_month, read_daily_clicks
+from urlshortener.analytics.access_record import day_number, quarter_hours_between
+from urlshortener.analytics.breakdown import Breakdown, break_down, sum_in_steps, value_key
+from urlshortener.analytics.calendar import DEFAULT_DAYS, Calendar, Period
+from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.day_record import (
     ALL_LINKS,
     BOTS,
@@ -18,16 +20,12 @@ from urlshortener.analytics.day_record import (
     TOP_LINKS,
     VISITORS,
     DayClicks,
-    DayRecord,
-    add_numbers,
     clicks_by_people,
     in_space,
-    quarter_hours,
-    sum_records,
 )
-from urlshortener.analytics.dimensions import DIMENSIONS
 from urlshortener.analytics.link_groups import LinkGroup, LinkGroups
 from urlshortener.analytics.link_spaces import LinkSpaces
+from urlshortener.analytics.record_reader import RecordReader
 from urlshortener.analytics.repository import AnalyticsRepository, LinkStats, StatsPage
 from urlshortener.analytics.tag_sums import Detail
 from urlshortener.analytics.time_series import (
@@ -38,34 +36,18 @@ from urlshortener.analytics.time_series import (
     start_of_day,
     sum_by_bucket,
 )
-from urlshortener.analytics.user_agents import OTHER
 from urlshortener.errors import InvalidParameter, NotFound
 from urlshortener.link_key import is_link_key
 from urlshortener.messages import Message
 from urlshortener.principal import FIRST_SPACE
 
 _DAY = timedelta(days=1)
-_DEFAULT_DAYS = 30
-_DEFAULT_PERIOD = {"hour": timedelta(hours=24), "day": timedelta(days=_DEFAULT_DAYS)}
+_DEFAULT_PERIOD = {"hour": timedelta(hours=24), "day": timedelta(days=DEFAULT_DAYS)}
 _MANY_LINKS = 200  # ranking fewer links is fast
-_KEYS_PER_STEP = 10_000  # adding up this many numbers blocks other tasks for a few milliseconds
 _RANKING_LIFETIME = timedelta(minutes=1)
 
 MAX_RANKED_LINKS = 40
 """How many links a ranking has. It is short, because a filter needs the complete records of these links."""
-
-
-@dataclass(frozen=True, slots=True)
-class Period:
-    """The days from `start` up to, but not including, `end`."""
-
-    start: date
-    end: date
-
-    @property
-    def day_numbers(self) -> range:
-        """The days, counted from 1970."""
-        return range(day_number(self.start), day_number(self.end))
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,18 +59,6 @@ class PeriodStats:
     access_count: int  # bots included
     bots: int
     visitors: int  # distinct visitors of each day, summed over all days; accurate to 2 %
-
-
-@dataclass(frozen=True, slots=True)
-class Breakdown:
-    """The clicks by people (not bots) in a period, broken down by dimension: by source, country and so on."""
-
-    period: Period
-    clicks: Mapping[str, Mapping[str, int]]  # dimension -> value -> clicks, most frequent first
-    other: Mapping[str, int]  # dimension -> clicks with a value that is not listed in `clicks`
-    total: int  # clicks by people, with any value
-    bots: int  # clicks by bots, which are not in `clicks`
-    incomplete_days: Sequence[date]  # days whose breakdown lacks some clicks; a month is listed as its first day
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,10 +81,9 @@ class _Ranking:
 class AnalyticsService:
     """Reads how often links were followed.
 
-    The `resolve` callback looks up a link by its code, and returns None if the link never existed or was purged. Days
-    begin at midnight in `zone`. Methods that read a period or a series also accept ALL_LINKS instead of a code. For a
-    LinkGroup, the clicks of a merged month count as those of its first day. Every method raises StoreUnavailable if a
-    database does not answer.
+    The `resolve` callback looks up a link by its code, and returns None if the link never existed or was purged.
+    Methods that read a period or a series also accept ALL_LINKS instead of a code. For a LinkGroup, the clicks of a
+    merged month count as those of its first day. Every method raises StoreUnavailable if a database does not answer.
     """
 
     def __init__(
@@ -125,17 +94,13 @@ class AnalyticsService:
         spaces: LinkSpaces,
         groups: LinkGroups,
         *,
-        now: Callable[[], datetime],
-        retention: Retention,
-        zone: tzinfo = UTC,
+        calendar: Calendar,
     ) -> None:
         self._repository = repository
-        self._archive = archive
+        self._reader = RecordReader(repository, archive, groups, calendar)
         self._resolve = resolve
         self._spaces = spaces
-        self.now = now
-        self._retention = retention
-        self.zone = zone
+        self.calendar = calendar
         self._groups = groups
         self._ranking: _Ranking | None = None
 
@@ -199,9 +164,9 @@ class AnalyticsService:
         Days that have been merged into months are left out, so a list may have fewer than `days` entries. Clicks that
         were counted by versions without day records are not included.
         """
-        start = max(self.today - (days - 1) * _DAY, self._retention.first_single_day(self.today))
-        day_numbers = Period(start, self.today + _DAY).day_numbers
-        found = await read_daily_clicks(self._repository, self._archive, codes, day_numbers, day_number(self.today))
+        start = max(self.calendar.today - (days - 1) * _DAY, self.calendar.first_single_day)
+        day_numbers = Period(start, self.calendar.today + _DAY).day_numbers
+        found = await self._reader.daily_clicks(codes, day_numbers)
         return {code: [by_day.get(day, NO_CLICKS) for day in day_numbers] for code, by_day in found.items()}
 
     # ---- periods
@@ -213,49 +178,10 @@ class AnalyticsService:
             raise NotFound(Message("No link has this tag."))
         return group
 
-    def period(self, start: date | None = None, end: date | None = None) -> Period:
-        """Return the requested period, extended to whole months where days have been merged into months.
-
-        By default, the period ends today and is 30 days long. Raises InvalidParameter.
-        """
-        today = self.today
-        oldest = self.first_day
-        end = min(end or today + _DAY, today + _DAY)
-        if start is None:
-            start = max(max(end, oldest) - _DEFAULT_DAYS * _DAY, oldest)
-        if not oldest <= start < end:
-            raise InvalidParameter(
-                Message(
-                    "start must be before end, not in the future, and not before %(oldest)s: older counts are removed.",
-                    oldest=oldest,
-                ),
-                "start",
-            )
-        first_single_day = self._retention.first_single_day(today)
-        if start < first_single_day:
-            start = start.replace(day=1)
-        if end < first_single_day and end.day > 1:
-            end = next_month(end)
-        return Period(start, end)
-
-    def period_before(self, period: Period) -> Period | None:
-        """Return the period of the same length that ends where `period` begins.
-
-        If this earlier period would begin in a month whose days have been merged, it is extended or shortened to begin
-        on the first of a month. Return None if its counts have been deleted.
-        """
-        try:
-            start = period.start - (period.end - period.start)
-            if start < self._retention.first_single_day(self.today):
-                start = (start + 15 * _DAY).replace(day=1)  # the nearest first of a month
-            return self.period(start, period.start)
-        except (InvalidParameter, OverflowError):
-            return None
-
     async def period_stats_of(self, codes: Collection[str], period: Period) -> Mapping[str, PeriodStats]:
         """Return the counts of existing links, by code."""
         found: dict[str, PeriodStats] = {}
-        for code, records in (await self._records_of(codes, period)).items():
+        for code, records in (await self._reader.records_of(codes, period)).items():
             totals = (sum(record.get(key, 0) for _, record in records) for key in (CLICKS, BOTS, VISITORS))
             found[code] = PeriodStats(code, period, *totals)
         return found
@@ -266,7 +192,7 @@ class AnalyticsService:
         Return a page of their codes, and the number of codes on all pages. The ranking includes a link if it was among
         the 1,000 most clicked links of its space on a day or in a merged month.
         """
-        clicks = await _sum_in_steps(await self._records(in_space(TOP_LINKS, space), period))
+        clicks = await sum_in_steps(await self._reader.records(in_space(TOP_LINKS, space), period))
         links = sorted((-count, key[1:]) for key, count in clicks.items() if key[0] == LINK)
         page = [code for _, code in links[offset : offset + limit]]
         # Filter by space: earlier versions stored the links of every space in the first space's ranking.
@@ -277,7 +203,7 @@ class AnalyticsService:
 
         If more than 1,000 links were followed today, the result may lack the less clicked ones.
         """
-        today = day_number(self.today)
+        today = day_number(self.calendar.today)
         record = (await self._repository.days(TOP_LINKS, today, today)).get(today, {})
         return {key[1:]: clicks for key, clicks in record.items() if key[0] == LINK and len(key) > 1}
 
@@ -288,18 +214,17 @@ class AnalyticsService:
         has at most MAX_RANKED_LINKS links.
         """
         codes = (await self._top_codes(period))[:limit]
-        if period.start < self.first_single_day:
+        if period.start < self.calendar.first_single_day:
             stats = await self.period_stats_of(codes, period)
             clicks = {code: each.access_count - each.bots for code, each in stats.items()}
         else:  # without merged months, two queries are enough
-            today = day_number(self.today)
-            found = await read_daily_clicks(self._repository, self._archive, codes, period.day_numbers, today)
+            found = await self._reader.daily_clicks(codes, period.day_numbers)
             clicks = {code: sum(day.clicks - day.bots for day in found.get(code, {}).values()) for code in codes}
         return {code: count for code, count in Counter(clicks).most_common() if count}
 
     async def top_links_of(self, group: LinkGroup, period: Period, limit: int) -> Mapping[str, int]:
         """Like `top_links`, for the links of a group."""
-        clicks = await self._groups.clicks_by_link(group, period.day_numbers, day_number(self.today))
+        clicks = await self._groups.clicks_by_link(group, period.day_numbers, day_number(self.calendar.today))
         return dict(islice(clicks.items(), limit))
 
     async def top_links_by_value(
@@ -322,42 +247,26 @@ class AnalyticsService:
         A merged month is listed as its first day. `value` is a dimension and one of its values, such as a country.
         If it is given, only these clicks are counted.
         """
-        days, key = period.day_numbers, value and _value_key(*value)
-        open_days = await self._repository.records_by_day(codes, days[0], days[-1])
-        archived = await self._archive.find(codes, days[0], days[-1])  # last, because days are moved to the archive
+        key = value and value_key(*value)
         clicks = {code: Counter[int]() for code in codes}
-        for code in codes:
-            for day, record in _combine(open_days.get(code, {}), archived.get(code, [])):
+        for code, records in (await self._reader.records_without_earlier_clicks(codes, period)).items():
+            for day, record in records:
                 clicks[code][day] += record.get(key, 0) if key else clicks_by_people(record)
         return clicks
 
     async def _top_codes(self, period: Period) -> Sequence[str]:
         """Return the most clicked codes. A large ranking is cached, because open pages request it every few seconds."""
         last = self._ranking
-        if last and last.period == period and self.now() < last.read_at + _RANKING_LIFETIME:
+        if last and last.period == period and self.calendar.now() < last.read_at + _RANKING_LIFETIME:
             return last.codes
         codes, total = await self.top_of_period(FIRST_SPACE, period, MAX_RANKED_LINKS, 0)
         if total > _MANY_LINKS:
-            self._ranking = _Ranking(period, codes, self.now())
+            self._ranking = _Ranking(period, codes, self.calendar.now())
         return codes
 
     async def breakdown(self, code: str | LinkGroup, period: Period) -> Breakdown:
         """Return the breakdown of the clicks on an existing link."""
-        records = await self._records(code, period)
-        total = await _sum_in_steps(records)
-        by_dimension: list[Counter[str]] = [Counter() for _ in DIMENSIONS]
-        for key, clicks in total.items():
-            if key[0] < LINK and int(key[0]) < len(DIMENSIONS):  # a newer version may have stored more dimensions
-                by_dimension[int(key[0])][key[1:]] += clicks
-        other = {dimension: clicks.pop(OTHER, 0) for dimension, clicks in zip(DIMENSIONS, by_dimension, strict=True)}
-        return Breakdown(
-            period,
-            {dimension: dict(clicks.most_common()) for dimension, clicks in zip(DIMENSIONS, by_dimension, strict=True)},
-            other,
-            total[CLICKS] - total[BOTS],
-            total[BOTS],
-            _incomplete_days(records),
-        )
+        return await break_down(await self._reader.records(code, period), period)
 
     async def value_series(
         self, code: str | LinkGroup, dimension: str, value: str, period: Period, *, before: Period | None = None
@@ -366,81 +275,28 @@ class AnalyticsService:
 
         `before` is the period to compare with. Raises InvalidParameter if `period` begins before `first_single_day`.
         """
-        if period.start < self.first_single_day:
+        if period.start < self.calendar.first_single_day:
             raise InvalidParameter(
                 Message(
-                    "start must not be before %(day)s: older breakdowns are kept by month.", day=self.first_single_day
+                    "start must not be before %(day)s: older breakdowns are kept by month.",
+                    day=self.calendar.first_single_day,
                 ),
                 "start",
             )
         counts = await self._count_value(code, dimension, value, period)
-        if before is None or before.start < self.first_single_day:
+        if before is None or before.start < self.calendar.first_single_day:
             return Series(counts)
         return Series(counts, [count for _, count in await self._count_value(code, dimension, value, before)])
-
-    @property
-    def first_day(self) -> date:
-        """The first day whose counts have not been deleted."""
-        return self._retention.first_day(self.today)
-
-    @property
-    def first_single_day(self) -> date:
-        """The first day whose record has not been merged into a month."""
-        return self._retention.first_single_day(self.today)
-
-    @property
-    def first_series_day(self) -> date:
-        """The first day whose quarter-hours have not been deleted."""
-        return self.today - self._retention.quarter_hours
 
     async def _count_value(
         self, code: str | LinkGroup, dimension: str, value: str, period: Period
     ) -> Sequence[tuple[datetime, int]]:
-        key = _value_key(dimension, value)
+        key = value_key(dimension, value)
         clicks = Counter[int]()
-        for day, record in await self._records(code, period):
+        for day, record in await self._reader.records(code, period):
             clicks[day] += record.get(key, 0)
-        buckets = make_buckets("day", *self._times(period), self.zone)
+        buckets = make_buckets("day", *self.calendar.times(period), self.calendar.zone)
         return [(start, clicks[day]) for start, day in zip(buckets.starts, period.day_numbers, strict=False)]
-
-    async def _records(self, code: str | LinkGroup, period: Period) -> Sequence[tuple[int, DayRecord]]:
-        """Return (day, record) pairs. A day may occur twice. A merged month is listed as its first day."""
-        if isinstance(code, LinkGroup):
-            sums = await self._groups.days(code, period.day_numbers, day_number(self.today), Detail.VALUES)
-            return list(sums.items())
-        return (await self._records_of([code], period))[code]
-
-    async def _records_of(
-        self, codes: Collection[str], period: Period
-    ) -> Mapping[str, Sequence[tuple[int, DayRecord]]]:
-        """Like `_records`, for several links."""
-        first, last = day_number(period.start), day_number(period.end) - 1
-        open_days = await asyncio.gather(*(self._repository.days(code, first, last) for code in codes))
-        archived: Mapping[str, Sequence[tuple[int, DayRecord]]] = {}
-        # Read the archive last, because days are moved from the repository to it.
-        if may_be_archived(first, day_number(self.today)):
-            archived = await self._archive.find(codes, first, last)
-        quarter_hours = quarter_hours_between(*self._times(period))
-        earlier = await asyncio.gather(*(self._repository.earlier_quarter_hours(code, quarter_hours) for code in codes))
-        records = {}
-        for code, days, clicks in zip(codes, open_days, earlier, strict=True):
-            records[code] = [*_combine(days, archived.get(code, [])), *self._by_day(clicks)]
-        return records
-
-    def _by_day(self, quarter_hours: Mapping[int, int]) -> Iterable[tuple[int, DayRecord]]:
-        clicks = Counter[int]()
-        for quarter_hour, count in quarter_hours.items():
-            clicks[day_of(quarter_hour, self.zone)] += count
-        return ((day, {CLICKS: count}) for day, count in clicks.items())
-
-    @property
-    def today(self) -> date:
-        """The date in `zone`."""
-        return self.now().astimezone(self.zone).date()
-
-    def _times(self, period: Period) -> tuple[datetime, datetime]:
-        """When a period begins and ends."""
-        return start_of_day(period.start, self.zone), start_of_day(period.end, self.zone)
 
     # ---- hours and days in any time zone
 
@@ -460,8 +316,8 @@ class AnalyticsService:
         `compare` is true, the result also has the clicks in the previous period. Raises InvalidParameter if the counts
         of the requested time have been deleted, or if there are too many hours or days.
         """
-        oldest = self.now() - self._retention.quarter_hours
-        end = self.now() if end is None else _check_retention(end, "end", oldest)
+        oldest = self.calendar.first_series_time
+        end = self.calendar.now() if end is None else _check_retention(end, "end", oldest)
         if start is None:
             start = max(end - _DEFAULT_PERIOD[interval], oldest)
         else:
@@ -475,13 +331,13 @@ class AnalyticsService:
 
         `before` is the period to compare with. If `period` has not ended, only the same part of `before` is counted.
         """
-        buckets = make_buckets(interval, *self._times(period), self.zone)
+        buckets = make_buckets(interval, *self.calendar.times(period), self.calendar.zone)
         series = await self._count_people(code, interval, buckets, buckets.end)
-        if before is None or start_of_day(before.start, self.zone) < self.now() - self._retention.quarter_hours:
+        if before is None or start_of_day(before.start, self.calendar.zone) < self.calendar.first_series_time:
             return Series(series)
-        earlier = make_buckets(interval, *self._times(before), self.zone)
-        elapsed = self.now() - buckets.start
-        end = earlier.end if buckets.end <= self.now() else min(earlier.end, earlier.start + elapsed)
+        earlier = make_buckets(interval, *self.calendar.times(before), self.calendar.zone)
+        elapsed = self.calendar.now() - buckets.start
+        end = earlier.end if buckets.end <= self.calendar.now() else min(earlier.end, earlier.start + elapsed)
         return Series(series, [count for _, count in await self._count_people(code, interval, earlier, end)])
 
     async def _count_people(
@@ -489,74 +345,25 @@ class AnalyticsService:
     ) -> Sequence[tuple[datetime, int]]:
         """Return the clicks by people before `end`, which is in the last bucket."""
         if interval == "hour" or not isinstance(code, LinkGroup):
-            counts = await self._quarter_hours(code, quarter_hours_between(buckets.start, end), with_bots=False)
+            counts = await self._reader.quarter_hours(code, quarter_hours_between(buckets.start, end), with_bots=False)
             return sum_by_bucket(counts, buckets)
         # Reading the quarter-hours of many links is slow, so they are only used for a day that is not complete.
         last = buckets.starts[-1]
-        rest = await self._quarter_hours(code, quarter_hours_between(last, end), with_bots=False)
-        days = [day_number(start.astimezone(self.zone).date()) for start in buckets.starts[:-1]]
+        rest = await self._reader.quarter_hours(code, quarter_hours_between(last, end), with_bots=False)
+        days = [day_number(start.astimezone(self.calendar.zone).date()) for start in buckets.starts[:-1]]
         whole_days = range(days[0], days[-1] + 1) if days else range(0)
-        records = await self._groups.days(code, whole_days, day_number(self.today), Detail.TOTALS)
+        records = await self._groups.days(code, whole_days, day_number(self.calendar.today), Detail.TOTALS)
         clicks = [clicks_by_people(records[day]) for day in days]
         return [*zip(buckets.starts, clicks, strict=False), (last, sum(rest.values()))]
 
     async def _count(self, code: str, interval: Interval, buckets: Buckets, zone: tzinfo, *, compare: bool) -> Series:
         before = buckets_before(buckets, interval, zone) if compare else None
-        if before is None or before.start < self.now() - self._retention.quarter_hours:
-            counts = await self._quarter_hours(code, quarter_hours_between(buckets.start, buckets.end))
+        if before is None or before.start < self.calendar.first_series_time:
+            counts = await self._reader.quarter_hours(code, quarter_hours_between(buckets.start, buckets.end))
             return Series(sum_by_bucket(counts, buckets))
-        counts = await self._quarter_hours(code, quarter_hours_between(before.start, buckets.end))
+        counts = await self._reader.quarter_hours(code, quarter_hours_between(before.start, buckets.end))
         previous = [count for _, count in sum_by_bucket(counts, before)]
         return Series(sum_by_bucket(counts, buckets), previous[-len(buckets.starts) :])
-
-    async def _quarter_hours(
-        self, code: str | LinkGroup, wanted: range, *, with_bots: bool = True
-    ) -> Mapping[int, int]:
-        if not wanted:
-            return {}
-        # Read one more day on each side: if TIMEZONE was changed, earlier days began at a different time.
-        first, last = day_of(wanted[0], self.zone) - 1, day_of(wanted[-1], self.zone) + 1
-        counts = Counter[int]()
-        if isinstance(code, LinkGroup):
-            days = await self._groups.days(code, range(first, last + 1), day_number(self.today), Detail.QUARTER_HOURS)
-        else:
-            days = await self._single_days(code, first, last)
-            counts.update(await self._repository.earlier_quarter_hours(code, wanted))
-        for day, record in days.items():
-            counts.update(quarter_hours(record, day, with_bots=with_bots))
-        return {quarter_hour: count for quarter_hour, count in counts.items() if quarter_hour in wanted}
-
-    async def _single_days(self, code: str, first: int, last: int) -> Mapping[int, DayRecord]:
-        """Return the records of a link by day, with quarter-hours."""
-        days = dict(await self._repository.days(code, first, last))
-        # Read the archive last, because days are moved from the repository to it.
-        if may_be_archived(first, day_number(self.today)):
-            days |= dict((await self._archive.find_quarter_hours([code], first, last)).get(code, []))
-        return days
-
-
-def _value_key(dimension: str, value: str) -> str:
-    return f"{DIMENSIONS.index(dimension)}{value}"
-
-
-def _combine(
-    open_days: Mapping[int, DayRecord], archived: Sequence[tuple[int, DayRecord]]
-) -> Sequence[tuple[int, DayRecord]]:
-    """Return the (day, record) pairs of both stores. A day that is being moved is taken only from the archive."""
-    return [*archived, *((day, open_days[day]) for day in open_days.keys() - dict(archived).keys())]
-
-
-async def _sum_in_steps(records: Sequence[tuple[int, DayRecord]]) -> Counter[str]:
-    """Add up (day, record) pairs, and let other tasks run in between."""
-    total: dict[str, int] = {}
-    keys = 0
-    for _, record in records:
-        add_numbers(total, record)
-        keys += len(record)
-        if keys >= _KEYS_PER_STEP:
-            keys = 0
-            await asyncio.sleep(0)
-    return sum_records([total])
 
 
 def _not_found() -> NotFound:
@@ -575,15 +382,3 @@ def _check_retention(at: datetime, name: str, oldest: datetime) -> datetime:
             name,
         )
     return at
-
-
-def _incomplete_days(records: Iterable[tuple[int, DayRecord]]) -> Sequence[date]:
-    """The days whose breakdown lacks some clicks by people.
-
-    The records of a day are added up, because the previous version stored its clicks and their sources separately.
-    """
-    missing = Counter[int]()
-    for day, record in records:
-        sources = sum(clicks for key, clicks in record.items() if key[0] == "0" and len(key) > 1)
-        missing[day] += clicks_by_people(record) - sources
-    return sorted(date_of(day) for day, clicks in missing.items() if clicks > 0)

@@ -5,7 +5,6 @@ import contextlib
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from datetime import date
 from functools import partial
 from typing import Any
 
@@ -14,6 +13,7 @@ from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics import maintenance
 from urlshortener.analytics.access_record import AccessReader
+from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.consumer import AccessConsumer
 from urlshortener.analytics.day_archive import DayArchive, Retention
 from urlshortener.analytics.day_record import ALL_LINKS
@@ -127,19 +127,12 @@ class Services:
             )
         if stores.analytics is not None:
             analytics, source = stores.analytics, backends.open_source(settings, stores.spool)
-            locations, zone, retention = self.locations, settings.timezone, _retention(settings)
-            archive = stores.day_archive
+            locations, zone, archive = self.locations, settings.timezone, stores.day_archive
+            calendar = Calendar(utc_now, _retention(settings), zone)
             index = TaggedLinks(stores.links)
-            groups = LinkGroups(analytics, archive, index, stores.tag_sums, time.monotonic, retention=retention)
+            groups = LinkGroups(analytics, archive, index, stores.tag_sums, time.monotonic, calendar=calendar)
             self.analytics = AnalyticsService(
-                analytics,
-                archive,
-                self.resolver.resolve_exactly,
-                stores.link_spaces,
-                groups,
-                now=utc_now,
-                retention=retention,
-                zone=zone,
+                analytics, archive, self.resolver.resolve_exactly, stores.link_spaces, groups, calendar=calendar
             )
             reader = AccessReader(locations, zone, stores.link_spaces.of_events)
             consumer = AccessConsumer(source, analytics, reader, utc_now)
@@ -150,8 +143,8 @@ class Services:
                 "counting": consumer.run,
                 "spaces": stores.link_spaces.check_regularly,
                 "locations": lambda: maintenance.reload_locations_regularly(locations),
-                "archive": lambda: maintenance.archive_days_regularly(analytics, archive, self._today, retention),
-                "tag sums": lambda: maintenance.store_tag_sums_regularly(groups, self._today, retention),
+                "archive": lambda: maintenance.archive_days_regularly(analytics, archive, calendar),
+                "tag sums": lambda: maintenance.store_tag_sums_regularly(groups, calendar),
                 "link clicks": lambda: maintenance.save_clicks_regularly(
                     analytics, stores.link_clicks, consumer.counted_codes
                 ),
@@ -161,9 +154,6 @@ class Services:
                 "tidy": lambda: maintenance.clean_up_regularly(analytics, utc_now),
                 "reconcile": lambda: maintenance.report_gaps_regularly(analytics),
             }
-
-    def _today(self) -> date:
-        return utc_now().astimezone(self._settings.timezone).date()
 
     def _explainer(self, analytics: AnalyticsRepository, source: EventSource, readiness: Readiness) -> CountExplainer:
         spool = self._stores.spool

@@ -12,9 +12,10 @@ from fastapi import APIRouter, Depends, Query
 from starlette.requests import Request
 from starlette.responses import Response
 
+from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.day_record import ALL_LINKS, in_space
 from urlshortener.analytics.explanation import CountExplainer
-from urlshortener.analytics.service import AnalyticsService, Period, PeriodStats
+from urlshortener.analytics.service import AnalyticsService, PeriodStats
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidParameter
 from urlshortener.web.api import openapi
@@ -110,7 +111,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         listed. Codes without a link are ignored.
         """
         space = request.state.principal.space
-        period = analytics.period(start, end) if start or end else None
+        period = analytics.calendar.period(start, end) if start or end else None
         if code:
             links = await _find_links(analytics, await analytics.only_in(space, code), period)
             return LinkAnalyticsPage(links, len(links))
@@ -124,8 +125,8 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
     @router.get("/summary", responses=problems(401, 422, 503))
     async def get_summary(all_links: _AllLinks, start: _FirstDay = None, end: _EndDay = None) -> Summary:
         """Get the total counts of all links in a period."""
-        stats = await _compare(analytics, [all_links], analytics.period(start, end))
-        return Summary.of(analytics.now(), *stats[all_links])
+        stats = await _compare(analytics, [all_links], analytics.calendar.period(start, end))
+        return Summary.of(analytics.calendar.now(), *stats[all_links])
 
     @router.get("/summary/series", responses=problems(401, 422, 503))
     async def get_summary_series(all_links: _AllLinks, query: Annotated[SeriesQuery, Depends()]) -> Series:
@@ -137,7 +138,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         all_links: _AllLinks, by: _By, start: _FirstDay = None, end: _EndDay = None
     ) -> Breakdown:
         """Get the clicks on all links by source, country, browser, system, device or city. Bots are not included."""
-        return Breakdown.of(by, await analytics.breakdown(all_links, analytics.period(start, end)))
+        return Breakdown.of(by, await analytics.breakdown(all_links, analytics.calendar.period(start, end)))
 
     @router.get("/{code}", responses=problems(401, 404, 422, 503))
     async def get_analytics(code: str, start: _FirstDay = None, end: _EndDay = None) -> LinkAnalytics:
@@ -147,7 +148,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         the service. Old counts are only stored by month, so an old period is extended to whole months. The response
         contains the actual period.
         """
-        period = analytics.period(start, end) if start or end else None
+        period = analytics.calendar.period(start, end) if start or end else None
         link = await analytics.get(code)
         if period is None:
             return LinkAnalytics.of(link)
@@ -165,7 +166,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
     @router.get("/{code}/breakdown", responses=problems(401, 404, 422, 503))
     async def get_breakdown(code: str, by: _By, start: _FirstDay = None, end: _EndDay = None) -> Breakdown:
         """Get the clicks on a link by source, country, browser, system, device or city. Bots are not included."""
-        period = analytics.period(start, end)
+        period = analytics.calendar.period(start, end)
         await analytics.get(code)
         return Breakdown.of(by, await analytics.breakdown(code, period))
 
@@ -188,7 +189,7 @@ async def _compare(
     analytics: AnalyticsService, codes: Collection[str], period: Period
 ) -> dict[str, tuple[PeriodStats, PeriodStats | None]]:
     """Return the counts of each link in a period and in the previous period."""
-    before = analytics.period_before(period)
+    before = analytics.calendar.period_before(period)
     present = await analytics.period_stats_of(codes, period)
     previous = {} if before is None else await analytics.period_stats_of(codes, before)
     return {code: (stats, previous.get(code)) for code, stats in present.items()}
@@ -205,7 +206,7 @@ async def _find_links(analytics: AnalyticsService, codes: Sequence[str], period:
 
 async def _find_series(analytics: AnalyticsService, code: str, query: SeriesQuery) -> Series:
     requested_zone = parse_zone(query.timezone)
-    zone = analytics.zone if query.values else requested_zone  # values are only stored by day
+    zone = analytics.calendar.zone if query.values else requested_zone  # values are only stored by day
     start = None if query.start is None else _parse_time(query.start, "start", zone)
     end = None if query.end is None else _parse_time(query.end, "end", zone)
     if not query.values:
@@ -215,7 +216,7 @@ async def _find_series(analytics: AnalyticsService, code: str, query: SeriesQuer
         )
     if len(query.values) > 1 or query.interval != "day":
         raise InvalidParameter("Use only one filter, such as country=DE, and interval=day.", query.values[-1][0])
-    period = analytics.period(*_days(start, end, zone))
+    period = analytics.calendar.period(*_days(start, end, zone))
     before = Period(period.start - (period.end - period.start), period.start) if query.previous else None
     return Series.of("day", await analytics.value_series(code, *query.values[0], period, before=before))
 

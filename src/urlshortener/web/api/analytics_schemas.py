@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from fastapi import Query
 from pydantic import Field, with_config
 
-from urlshortener.analytics import service
+from urlshortener.analytics import breakdown, service
 from urlshortener.analytics.dimensions import DIMENSIONS
 from urlshortener.analytics.explanation import Explanation as CountExplanation
 from urlshortener.analytics.repository import LinkStats
@@ -201,7 +201,7 @@ class Breakdown:
     ]
 
     @classmethod
-    def of(cls, by: Dimension, found: service.Breakdown) -> "Breakdown":
+    def of(cls, by: Dimension, found: breakdown.Breakdown) -> "Breakdown":
         items = [ValueCount(value, count) for value, count in found.clicks[by].items()]
         period = found.period
         return cls(by, period.start, period.end, items, found.other[by], found.total, list(found.incomplete_days))

@@ -6,8 +6,9 @@ from datetime import date
 from typing import NamedTuple
 
 from urlshortener.analytics.access_record import date_of, day_number
+from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.link_groups import MAX_LINKS, LinkGroup
-from urlshortener.analytics.service import AnalyticsService, Period
+from urlshortener.analytics.service import AnalyticsService
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.principal import FIRST_SPACE, Principal

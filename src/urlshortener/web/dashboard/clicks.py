@@ -11,12 +11,14 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
 
+from urlshortener.analytics.breakdown import Breakdown
+from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.day_archive import next_month
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.locations import Attribution, Locations
-from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService, Breakdown, Period, Series
+from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService, Series
 from urlshortener.analytics.time_series import Interval, start_of_day
 from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
@@ -154,12 +156,13 @@ class ClicksReader:
 
     def __init__(self, analytics: AnalyticsService, explainer: CountExplainer, locations: Locations) -> None:
         self._analytics = analytics
+        self._calendar = analytics.calendar
         self._explainer = explainer
         self._locations = locations
 
     def available_days(self, *, is_group: bool) -> tuple[date, date]:
         """Return the first and the last day that a view can have. `is_group` is true for a LinkGroup."""
-        return self._analytics.first_single_day if is_group else self._analytics.first_day, self._analytics.today
+        return self._calendar.first_single_day if is_group else self._calendar.first_day, self._calendar.today
 
     def group_periods(self) -> Mapping[str, str]:
         """Return the periods for a LinkGroup, the longest last. Their days must not have been merged into months."""
@@ -218,7 +221,7 @@ class ClicksReader:
         )
         first_day = self._first_day_of_graph(view)
         is_shortened = period.start < first_day
-        has_only_months = bool(view.all_time_start) and max(period.start, first_day) < self._analytics.first_single_day
+        has_only_months = bool(view.all_time_start) and max(period.start, first_day) < self._calendar.first_single_day
         is_by_month = has_only_months or len(series.buckets) > _MAX_POINTS
         return Clicks(
             all_time,
@@ -226,14 +229,14 @@ class ClicksReader:
             before,
             series,
             interval,
-            _by_month(series, self._analytics.zone) if is_by_month else series,
-            self._analytics.zone,
+            _by_month(series, self._calendar.zone) if is_by_month else series,
+            self._calendar.zone,
             breakdown,
             top_links,
             self._locations.attribution,
             _total_of(breakdown, view.value) if is_shortened else sum(count for _, count in series.buckets),
             self._has_ended(period),
-            self._analytics.now(),
+            self._calendar.now(),
             first_day if is_shortened else None,
             has_only_months,
         )
@@ -264,19 +267,19 @@ class ClicksReader:
     def _first_day_of_graph(self, view: View) -> date:
         """Return the first day that the graph can show. Earlier clicks are only kept as sums."""
         if view.value is not None:
-            return self._analytics.first_single_day
-        return self._analytics.first_day if view.all_time_start else self._analytics.first_series_day
+            return self._calendar.first_single_day
+        return self._calendar.first_day if view.all_time_start else self._calendar.first_series_day
 
     def periods(self, view: View, *, is_group: bool) -> tuple[Period, Period | None]:
         """Return the period of a view, and the one to compare it with. Raises InvalidParameter like `read`."""
         if view.all_time_start is not None:
-            return self._analytics.period(view.all_time_start), None
+            return self._calendar.period(view.all_time_start), None
         if view.dates is None:
-            start, days = days_of(view.period, self._analytics.today)
-            period = self._analytics.period(start)
+            start, days = days_of(view.period, self._calendar.today)
+            period = self._calendar.period(start)
         else:
             first, last = view.dates
-            period = self._analytics.period(first, min(last, date.max - _DAY) + _DAY)
+            period = self._calendar.period(first, min(last, date.max - _DAY) + _DAY)
             days = (period.end - period.start).days
         try:
             before = Period(period.start - days * _DAY, period.end - days * _DAY)
@@ -285,15 +288,15 @@ class ClicksReader:
         except OverflowError:
             return period, None
         if is_group:
-            if period.start < self._analytics.first_single_day:
+            if period.start < self._calendar.first_single_day:
                 raise InvalidParameter(_TOO_OLD, "from")
-            if before.start < self._analytics.first_single_day:
+            if before.start < self._calendar.first_single_day:
                 return period, None
         return period, before
 
     def _is_calendar_month(self, period: Period) -> bool:
         """Whether a period is a whole month, or the current month so far."""
-        return period.start.day == 1 and period.end == min(next_month(period.start), self._analytics.today + _DAY)
+        return period.start.day == 1 and period.end == min(next_month(period.start), self._calendar.today + _DAY)
 
     async def _read_series(
         self, view: View, subject: str | LinkGroup, interval: Interval, period: Period, before: Period | None
@@ -308,7 +311,7 @@ class ClicksReader:
         return await self._analytics.value_series(subject, *view.value, period, before=before)
 
     def _has_ended(self, period: Period) -> bool:
-        return period.end <= self._analytics.today
+        return period.end <= self._calendar.today
 
 
 @asynccontextmanager

@@ -6,8 +6,8 @@ from urllib.parse import quote
 
 from starlette.responses import Response
 
+from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.dimensions import DIMENSIONS
-from urlshortener.analytics.service import Period
 from urlshortener.errors import NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.api.csv_format import to_csv

@@ -128,10 +128,10 @@ class GroupPages:
         if len(group.codes) > _MAX_LINKS_FOR_GRAPH:
             return None
         links = (await find_links(self._links, principal, group.codes)).values()
-        zone, today = self._analytics.zone, self._analytics.today
+        zone, today = self._analytics.calendar.zone, self._analytics.calendar.today
         first = min([today, *(link.created_at.astimezone(zone).date() for link in links)])
         fits_series = (today - first.replace(day=1)).days < MAX_BUCKETS
-        return first if fits_series and first >= self._analytics.first_day else None
+        return first if fits_series and first >= self._analytics.calendar.first_day else None
 
     async def _show(self, request: Request, principal: Principal, view: View, group: LinkGroup | None) -> Response:
         """Return the page, a CSV file, or only the clicks for a page that is open."""
@@ -179,5 +179,5 @@ class GroupPages:
         period, _ = self._clicks.periods(view, is_group=group is not None)
         async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
             clicked = clicked_links(self._analytics, self._links, principal, group, period=period, value=view.value)
-            table = await _TABLES[content](clicked, time_columns(period, self._analytics.first_single_day))
+            table = await _TABLES[content](clicked, time_columns(period, self._analytics.calendar.first_single_day))
         return csv_download(table, [name, *(view.value or ()), content], period)

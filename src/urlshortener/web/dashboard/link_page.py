@@ -195,7 +195,7 @@ class LinkPages:
         )
 
     def _view(self, request: Request, link: Link) -> View:
-        age = self._analytics.today - link.created_at.astimezone(self._analytics.zone).date()
+        age = self._analytics.calendar.today - link.created_at.astimezone(self._analytics.calendar.zone).date()
         period = "today" if not age else "7d" if age < timedelta(days=7) else "30d"
         return View.read(link_url(link.code), request.query_params, period)
 

@@ -119,7 +119,7 @@ class LivePage:
         try:
             counted, waiting = await self._explainer.count_today()
             self._recent_links.add(loop_time, await self._analytics.clicks_of_today())
-            hours = await self._analytics.series(ALL_LINKS, "hour", None, None, self._analytics.zone)
+            hours = await self._analytics.series(ALL_LINKS, "hour", None, None, self._analytics.calendar.zone)
         except Unavailable:
             self._counts = self._counts and replace(self._counts, waiting=None, is_current=False)
             self._unknown_at = loop_time

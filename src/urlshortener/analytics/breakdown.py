@@ -1,0 +1,75 @@
+"""Adds up the records of a period, and breaks their clicks down by source, country and so on."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date
+
+from urlshortener.analytics.access_record import date_of
+from urlshortener.analytics.calendar import Period
+from urlshortener.analytics.day_record import BOTS, CLICKS, LINK, DayRecord, add_numbers, clicks_by_people, sum_records
+from urlshortener.analytics.dimensions import DIMENSIONS
+from urlshortener.analytics.user_agents import OTHER
+
+_KEYS_PER_STEP = 10_000  # adding up this many numbers blocks other tasks for a few milliseconds
+
+
+@dataclass(frozen=True, slots=True)
+class Breakdown:
+    """The clicks by people (not bots) in a period, broken down by dimension: by source, country and so on."""
+
+    period: Period
+    clicks: Mapping[str, Mapping[str, int]]  # dimension -> value -> clicks, most frequent first
+    other: Mapping[str, int]  # dimension -> clicks with a value that is not listed in `clicks`
+    total: int  # clicks by people, with any value
+    bots: int  # clicks by bots, which are not in `clicks`
+    incomplete_days: Sequence[date]  # days whose breakdown lacks some clicks; a month is listed as its first day
+
+
+async def break_down(records: Sequence[tuple[int, DayRecord]], period: Period) -> Breakdown:
+    """Return the breakdown of the (day, record) pairs of a period."""
+    total = await sum_in_steps(records)
+    by_dimension: list[Counter[str]] = [Counter() for _ in DIMENSIONS]
+    for key, clicks in total.items():
+        if key[0] < LINK and int(key[0]) < len(DIMENSIONS):  # a newer version may have stored more dimensions
+            by_dimension[int(key[0])][key[1:]] += clicks
+    other = {dimension: clicks.pop(OTHER, 0) for dimension, clicks in zip(DIMENSIONS, by_dimension, strict=True)}
+    return Breakdown(
+        period,
+        {dimension: dict(clicks.most_common()) for dimension, clicks in zip(DIMENSIONS, by_dimension, strict=True)},
+        other,
+        total[CLICKS] - total[BOTS],
+        total[BOTS],
+        _incomplete_days(records),
+    )
+
+
+def value_key(dimension: str, value: str) -> str:
+    """Return the key of a record that counts one value of a dimension, such as one country."""
+    return f"{DIMENSIONS.index(dimension)}{value}"
+
+
+async def sum_in_steps(records: Sequence[tuple[int, DayRecord]]) -> Counter[str]:
+    """Add up (day, record) pairs, and let other tasks run in between."""
+    total: dict[str, int] = {}
+    keys = 0
+    for _, record in records:
+        add_numbers(total, record)
+        keys += len(record)
+        if keys >= _KEYS_PER_STEP:
+            keys = 0
+            await asyncio.sleep(0)
+    return sum_records([total])
+
+
+def _incomplete_days(records: Iterable[tuple[int, DayRecord]]) -> Sequence[date]:
+    """The days whose breakdown lacks some clicks by people.
+
+    The records of a day are added up, because the previous version stored its clicks and their sources separately.
+    """
+    missing = Counter[int]()
+    for day, record in records:
+        sources = sum(clicks for key, clicks in record.items() if key[0] == "0" and len(key) > 1)
+        missing[day] += clicks_by_people(record) - sources
+    return sorted(date_of(day) for day, clicks in missing.items() if clicks > 0)

@@ -1,0 +1,82 @@
+"""The period "All time" of a small tag includes the months whose days have been merged."""
+
+from dataclasses import replace
+from datetime import date, timedelta
+from zoneinfo import ZoneInfo
+
+import httpx
+import pytest
+
+from tests.web.conftest import RETENTION, Clock, access_event
+from tests.web.pages import figures, shorten, text_of
+from tests.web.test_clicks_pages import follow
+from urlshortener.analytics.access_record import day_number
+from urlshortener.analytics.calendar import Calendar
+from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+
+ALL_TIME = "/ui/tags/pets?period=all"
+MONTHS = ["\ufeffmonth,clicks", "2026-07,6", "2026-08,0", "2026-09,3", "2026-10,0", "2026-11,1"]
+
+
+@pytest.fixture(autouse=True)
+async def _pets(browser: httpx.AsyncClient, stats: SqliteAnalytics, archive: DayArchive, clock: Clock) -> None:
+    """Two links that were created in July, with ten clicks by people since then."""
+    today = clock.at
+    clock.at = today.replace(month=7, day=10)
+    for code in ("cat", "dog"):
+        await shorten(browser, "https://example.com/", code=code, tags="pets", title=code)
+    clock.at = today
+    for month, day in ((7, 10), (7, 20), (9, 5)):
+        records = {"cat": {"8c": 3, "8b": 1, "0Google": 2}, "dog": {"8c": 1, "0Bing": 1}}
+        await archive.save(day_number(date(2026, month, day)), records)
+    await stats.record([access_event("dog", 1, today - timedelta(hours=1))])
+
+
+async def clicks_by_month(browser: httpx.AsyncClient) -> list[str]:
+    return (await browser.get(follow(await browser.get(ALL_TIME), "Clicks by month"))).text.split()
+
+
+@pytest.mark.parametrize("is_merged", [False, True])
+async def test_it_has_a_graph_and_breakdowns(
+    browser: httpx.AsyncClient, archive: DayArchive, clock: Clock, is_merged: bool
+) -> None:
+    if is_merged:
+        await archive.clean_up(clock.at.date(), RETENTION)
+    page = await browser.get(ALL_TIME)
+    assert figures(page)["Clicks by people"] == "10" and "Previous period" not in figures(page)
+    assert "cat6 dog4" in text_of(page) and "Google6" in text_of(page)
+    assert await clicks_by_month(browser) == MONTHS
+    assert figures(await browser.get(f"{ALL_TIME}&source=Bing"))["Clicks by people"] == "3"
+    await browser.post("/ui/links/cat", data={"delete": "yes"})
+    assert figures(await browser.get(ALL_TIME))["Clicks by people"] == "4"
+
+
+async def test_it_stays_the_same_when_another_month_is_merged(
+    browser: httpx.AsyncClient, archive: DayArchive, clock: Clock
+) -> None:
+    assert await clicks_by_month(browser) == MONTHS
+    clock.advance(days=7)  # September now ended more than 60 days ago
+    assert await clicks_by_month(browser) == MONTHS
+    await archive.clean_up(clock.at.date(), RETENTION)
+    assert await archive.merged_until() == date(2026, 10, 1)
+    assert await clicks_by_month(browser) == MONTHS
+
+
+@pytest.mark.parametrize("zone", ["America/New_York", "Asia/Tokyo"])
+async def test_its_months_begin_in_the_time_zone_of_the_service(
+    browser: httpx.AsyncClient, archive: DayArchive, calendar: Calendar, zone: str
+) -> None:
+    calendar.zone = ZoneInfo(zone)
+    await archive.clean_up(calendar.today, RETENTION)
+    assert await clicks_by_month(browser) == MONTHS
+
+
+async def test_months_stay_merged_if_the_retention_of_days_is_raised(
+    browser: httpx.AsyncClient, archive: DayArchive, calendar: Calendar
+) -> None:
+    await archive.clean_up(calendar.today, RETENTION)
+    calendar.retention = replace(RETENTION, days=timedelta(days=365))
+    calendar.merged_until = await archive.merged_until()
+    assert figures(await browser.get(ALL_TIME))["Clicks by people"] == "10"
+    assert await clicks_by_month(browser) == MONTHS
