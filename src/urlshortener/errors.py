@@ -104,6 +104,7 @@ class CodeTaken(InvalidRequest):
         super().__init__(
             Message("The code %(code)s is already in use, or belongs to a deleted link.", code=taken), "code"
         )
+        self.taken = taken
 
 
 class KeyReused(InvalidRequest):

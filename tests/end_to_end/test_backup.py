@@ -81,8 +81,10 @@ def test_the_crontab_line_from_doctor_creates_a_backup(tmp_path: Path, has_other
     with closing(all_in_one({"TIMEZONE": "Asia/Tokyo", **other_file})) as system:
         system.start()
         create_link(system)
-        [command] = re.findall(r"`0 3 \* \* \* (.+)`", system.shortener_process.ask("doctor").stdout)
+        report = system.shortener_process.ask("doctor").stdout
+        [command] = re.findall(r"`0 3 \* \* \* (.+)`", report)
         command = re.split(r"(?<!\\)%", command)[0].replace(r"\%", "%")  # as cron does
+        assert f"`{command}`" in report
         subprocess.run(["/bin/sh", "-c", command], cwd=tmp_path, env={"HOME": str(tmp_path)}, check=True, timeout=60)
         assert "backup: the last one was made" in system.shortener_process.ask("doctor").stdout
     assert "TIMEZONE=Asia/Tokyo" in command

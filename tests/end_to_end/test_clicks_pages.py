@@ -206,7 +206,7 @@ def test_the_links_of_a_campaign_are_created_and_found_on_a_phone(chromium: Brow
         page.get_by_text("Measure a campaign").click()
         page.get_by_label("Campaign name").fill("Best seller")
         page.get_by_role("button", name="Shorten").last.click()
-        page.get_by_role("link", name="create a similar link").click()
+        page.get_by_role("link", name="Create a similar link").click()
         page.get_by_label("Campaign source").fill("poster")
         page.get_by_role("button", name="Shorten").last.click()
         expect(page.get_by_label("New link")).to_contain_text("/sale?utm_source=poster&utm_campaign=Best%20seller")

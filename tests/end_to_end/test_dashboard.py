@@ -112,7 +112,7 @@ def test_a_user_creates_a_link_and_sees_its_clicks(chromium: Browser, system: Sy
         code = shorten(page)
         expect(page.get_by_label("New link").get_by_role("button")).to_have_text("Copied")
         assert page.evaluate("navigator.clipboard.readText()").endswith(f"/{code}")
-        page.get_by_role("link", name="clicks and settings").click()
+        page.get_by_role("link", name="Clicks and settings").click()
         expect(clicks_by_people(page)).to_have_text("0")
         click(system, code)
         expect(clicks_by_people(page)).to_have_text("1", timeout=20_000)
@@ -132,7 +132,7 @@ def test_a_person_finds_out_where_clicks_come_from(chromium: Browser, system: Sy
         code = shorten(page)
         for _ in range(2):
             click(system, code)
-        page.get_by_role("link", name="clicks and settings").click()
+        page.get_by_role("link", name="Clicks and settings").click()
         browsers = page.get_by_role("table", name="Browser")
         expect(browsers.get_by_role("row", name="Chrome")).to_contain_text("2", timeout=20_000)
         browsers.get_by_role("link", name="Chrome").click()
@@ -291,7 +291,7 @@ def test_everything_works_without_javascript(chromium: Browser, system: System) 
     with new_page(chromium, java_script_enabled=False) as page:
         sign_in(page, system)
         code = shorten(page)
-        page.get_by_role("link", name="clicks and settings").click()
+        page.get_by_role("link", name="Clicks and settings").click()
         page.get_by_role("link", name="Settings", exact=True).click()
         page.get_by_label("Enabled").uncheck()
         page.get_by_role("button", name="Save").click()
@@ -483,7 +483,7 @@ def test_a_new_user_sees_the_first_click_within_a_minute(chromium: Browser, tmp_
                     short_url = page.get_by_label("New link").get_by_role("link").first.get_attribute("href")
                     assert short_url is not None
                     subprocess.run(["curl", "--silent", "--user-agent", USER_AGENT, short_url], check=True, timeout=10)
-                    page.get_by_role("link", name="clicks and settings").click()
+                    page.get_by_role("link", name="Clicks and settings").click()
                     expect(clicks_by_people(page)).to_have_text("1", timeout=30_000)
                 assert time.monotonic() - started_at < 60
         finally:

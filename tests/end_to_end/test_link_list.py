@@ -89,7 +89,7 @@ def test_the_tag_of_a_similar_link_follows_its_campaign(chromium: Browser, syste
         page.get_by_role("link", name="Create a similar link").click()
         page.get_by_role("textbox", name="Campaign name").fill("winter")
         page.keyboard.press("Enter")
-        page.get_by_role("link", name="clicks and settings").click()
+        page.get_by_role("link", name="Clicks and settings").click()
         expect(page.locator("main .tag")).to_have_text(["banner", "winter"] if is_tagged else ["banner"])
 
 

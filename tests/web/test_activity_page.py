@@ -1,6 +1,9 @@
 """The page "Activity" lists the changes that a person or an API key has made."""
 
+import html
 import re
+from dataclasses import replace
+from datetime import timedelta
 
 import httpx
 import pytest
@@ -15,6 +18,16 @@ from urlshortener.accounts.sessions import Sessions
 from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.principal import ADMIN, Principal, Role
+
+INTRUDER = Principal("key ci", Role.EDITOR)
+NO_HOSTS = OwnHosts((), ())
+
+
+async def press(browser: httpx.AsyncClient, page: httpx.Response, label: str) -> httpx.Response:
+    """Send the form with this button."""
+    [(action, content)] = re.findall(rf'<form method="post" action="([^"]+)"(.*>){label}</button>', page.text)
+    fields = dict(re.findall(r'name="(\w+)" value="([^"]*)"', content))
+    return await browser.post(html.unescape(action), data=fields, follow_redirects=True)
 
 
 async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.AsyncClient, people: People) -> None:
@@ -33,7 +46,7 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
 
     page = await browser.get(url)
     assert f"cat {ANA} changed the target from https://example.com/ to https://evil.example/" in text_of(page)
-    assert "Review and restore https://example.com/" in text_of(page)
+    assert "Undo this change to cat" in text_of(page)
     assert "Recently created links bird" in text_of(page)
     assert "Mine" not in page.text
     assert "Restore dog" in (await browser.get(follow(page, r"dog \(deleted\)"))).text
@@ -54,11 +67,38 @@ async def test_deleted_and_disabled_links_can_be_brought_back(browser: httpx.Asy
     await browser.post("/ui/links/cat", data={"action": "disable"})
     await browser.post("/ui/links/dog", data={"delete": "yes"})
     page = await browser.get("/ui/activity?name=admin")
-    forms = re.findall('action="(/ui/activity[^"]+)".*?<button class="plain" name="(.*?)" value="(.*?)"', page.text)
-    assert len(forms) == 2
-    for action, name, code in forms:
-        text = text_of(await browser.post(action, data={name: code}, follow_redirects=True))
-    assert "has been restored since then" in text and "has been enabled since then" in text
+    await press(browser, page, "Restore dog")
+    text = text_of(await press(browser, page, "Undo this change to cat"))
+    assert "has been restored since then" in text and "This change is no longer in effect." in text
+    assert await found(browser, state="active") == ["dog", "cat"]
+
+
+async def test_undoing_a_change_restores_its_fields_unless_they_were_changed_again(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat", title="Cat", tags="pets", expires_at="2030-01-01")
+    before = await links.service.get(ADMIN, "cat")
+    change = Change("https://evil.example/", None, title="Won", note="Ha", tags=("a", "b"), starts_at=clock.at)
+    await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
+    await save(browser, "cat", title="Corrected")
+    page = await browser.get("/ui/activity?name=ci")
+    for _ in range(2):  # the second time, nothing is left to undo
+        assert "This change is no longer in effect." in text_of(await press(browser, page, "Undo this change to cat"))
+        after = await links.service.get(ADMIN, "cat")
+        assert after == replace(before, title="Corrected", version=4, updated_at=after.updated_at)
+
+
+async def test_undoing_a_change_disables_the_link_if_its_old_end_has_passed(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await links.service.update(ADMIN, "cat", Change(expires_at=clock.at + timedelta(hours=1)), NO_HOSTS)
+    clock.advance(hours=2)
+    await links.service.update(INTRUDER, "cat", Change("https://evil.example/", expires_at=None), NO_HOSTS)
+    page = await press(browser, await browser.get("/ui/activity?name=ci"), "Undo this change to cat")
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.target, link.enabled) == ("https://example.com/", False)
+    assert "Undo this change" not in page.text
 
 
 async def test_each_key_leads_to_its_activity(
@@ -110,12 +150,14 @@ async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
     await save(browser, "cat", url="https://example.com/good")
     for number in range(16):  # one more than fit on a page
         change = Change(target=f"https://evil.example/{number}")
-        await links.service.update(Principal("key ci", Role.EDITOR), "cat", change, OwnHosts((), ()))
+        await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
     first = await browser.get("/ui/activity?name=ci")
-    assert "Review and restore https://" not in first.text
+    assert "Undo this change" not in first.text
     assert text_of(first).count("The old target may also have been set by key ci.") == 15
     second = await browser.get(follow(first, "Earlier changes"))
-    assert re.findall(r">Review and restore (https://[^<]*)", second.text) == ["https://example.com/good"]
+    repaired = await press(browser, second, "Undo this change to cat")
+    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/good"
+    assert repaired.url == second.url
 
 
 async def test_editors_can_restore_earlier_targets(browser: httpx.AsyncClient, people: People) -> None:

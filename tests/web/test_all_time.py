@@ -45,11 +45,18 @@ async def test_it_has_a_graph_and_breakdowns(
         await archive.clean_up(clock.at.date(), RETENTION)
     page = await browser.get(ALL_TIME)
     assert figures(page)["Clicks by people"] == "10" and "Previous period" not in figures(page)
-    assert "cat6 dog4" in text_of(page) and "Google6" in text_of(page)
+    assert "/cat6 /dog4" in text_of(page) and "Google6" in text_of(page)
     assert await clicks_by_month(browser) == MONTHS
     assert figures(await browser.get(f"{ALL_TIME}&source=Bing"))["Clicks by people"] == "3"
     await browser.post("/ui/links/cat", data={"delete": "yes"})
     assert figures(await browser.get(ALL_TIME))["Clicks by people"] == "4"
+
+
+async def test_it_leads_to_the_days_that_have_not_been_merged(browser: httpx.AsyncClient) -> None:
+    page = await browser.get(ALL_TIME)
+    assert "Clicks before Sep 1, 2026 are only kept by month." in text_of(page)
+    days = await browser.get(follow(page, "Show the days since then"))
+    assert "2026-09-05,3" in (await browser.get(follow(days, "Clicks by day"))).text
 
 
 async def test_it_stays_the_same_when_another_month_is_merged(

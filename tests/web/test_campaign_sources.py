@@ -90,7 +90,7 @@ async def test_a_source_without_clicks_is_listed(
     await stats.record([access_event("mail", 1, clock.at)])
     page = await browser.get("/ui/tags/sale")
     assert sources(page) == [("mail", "1"), ("radio", "0")]
-    assert "radio0 0 %" in text_of(page)
+    assert "radio0 0%" in text_of(page)
     assert "\nradio,0," in (await browser.get("/ui/tags/sale?csv=utm_source")).text
 
 

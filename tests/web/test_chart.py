@@ -1,4 +1,4 @@
-from urlshortener.web.dashboard.chart import area, bars, label_positions, line, round_up
+from urlshortener.web.dashboard.chart import area, bars, label_positions, line, round_up, ticks
 
 
 def test_the_height_of_a_bar_is_proportional_to_its_count() -> None:
@@ -9,10 +9,12 @@ def test_a_single_click_has_a_visible_bar_next_to_a_high_count() -> None:
     assert bars([1, 100_000], 100_000).startswith("M0.075 100v-2h")
 
 
-def test_the_scale_ends_at_a_round_number_with_a_whole_half() -> None:
+def test_the_scale_consists_of_a_few_round_numbers() -> None:
     for count in (*range(2_000), 99_999, 10**9 + 1):
         top = round_up(count)
-        assert top % 2 == 0 and count <= top <= max(2, 1.7 * count + 1)
+        assert count <= top <= max(2, 1.7 * count + 1)
+        assert (ticks(top)[0], ticks(top)[-1]) == (top, 0) and 3 <= len(ticks(top)) <= 6
+    assert list(ticks(120)) == [120, 90, 60, 30, 0]
 
 
 def test_nothing_is_drawn_without_clicks() -> None:

@@ -50,7 +50,7 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
         "All time": "27",
         "Last click": "Nov 23, 2026, 09:00",
     }
-    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">([^<]*)</a>.*?<td>(\d+)', page.text)
+    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">.*?· ([^<]*).*?<td>(\d+)', page.text)
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
     assert (today["Clicks by people"], today["Previous period"]) == ("3", "3")
@@ -123,7 +123,7 @@ async def test_a_filter_applies_to_the_most_clicked_links(
     page = await campaign.get(f"{path}?source=QR+code")
     assert re.findall(r'href="/ui/links/(\w+)', page.text) == expected
     assert "The cat4" in text_of(page)
-    assert figures(await campaign.get(follow(page, "The cat"))) == {"Clicks by people": "4"}
+    assert figures(await campaign.get(follow(page, "/cat"))) == {"Clicks by people": "4"}
     assert "No clicks match this filter" in text_of(await campaign.get(f"{path}?source=Google"))
 
 
@@ -150,7 +150,7 @@ async def test_the_list_of_tags_loads_the_clicks_of_a_period(
     urls = re.findall('hx-get="([^"]+)"', (await campaign.get(follow(tags, "7 days"))).text)
     pets, sale = [(await campaign.get(html.unescape(url), headers=REFRESH)).text for url in urls]
     assert ">14</data>" in pets and ">previously 4<" in pets  # too few earlier clicks for a percentage
-    assert ">21</data>" in sale and ">-50 %<" in sale and 'width="50%"' in sale
+    assert ">21</data>" in sale and ">-50%<" in sale and 'width="50%"' in sale
     monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
     assert ">at least " in (await campaign.get(html.unescape(urls[1]))).text
 
@@ -532,7 +532,7 @@ async def test_the_most_clicked_links_show_their_campaign_source(
 ) -> None:
     await shorten(browser, "https://example.com/?utm_source=radio", code="cat", title="Sale", tags="sale")
     await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 4}})
-    assert "Sale · radio" in text_of(await browser.get("/ui/tags/sale"))
+    assert "/cat · radio · Sale" in text_of(await browser.get("/ui/tags/sale"))
 
 
 async def test_a_breakdown_shows_the_share_of_each_value(
@@ -542,7 +542,7 @@ async def test_a_breakdown_shows_the_share_of_each_value(
     record = {"8c": 400, "1DE": 299, "1FR": 1, "1other": 100}
     await archive.save(day_number(clock.at.date()) - 20, {"cat": record})
     page = text_of(await browser.get("/ui/links/cat?period=30d"))
-    assert "Germany299 75 % France1 <1 % Other100 25 %" in page
+    assert "Germany299 75% France1 <1% Other100 25%" in page
     assert re.findall('data-flag="(.*?)"', (await browser.get("/ui/links/cat?period=30d")).text) == ["🇩🇪", "🇫🇷"]
 
 

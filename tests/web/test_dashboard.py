@@ -51,6 +51,14 @@ async def test_the_form_keeps_its_input_after_an_error(browser: httpx.AsyncClien
     assert 'value="Another &amp; one"' in response.text
 
 
+async def test_the_form_says_which_link_has_a_code(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/first", code="cat")
+    form = {"url": "https://example.com/second", "code": "cat"}
+    assert "already in use for https://example.com/first" in (await browser.post("/ui", data=form)).text
+    await browser.post("/ui/links/cat", data={"delete": "yes"})
+    assert "The code cat belongs to a deleted link." in (await browser.post("/ui", data=form)).text
+
+
 async def test_an_identical_link_is_reused_on_request(browser: httpx.AsyncClient) -> None:
     first = await created_code(await shorten(browser, "https://example.com/"))
     assert await created_code(await shorten(browser, "https://example.com/", reuse="on")) == first

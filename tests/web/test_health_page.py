@@ -27,6 +27,12 @@ async def test_admins_see_problems_and_how_to_fix_them(browser: httpx.AsyncClien
     assert "Everything works." not in text
 
 
+async def test_a_long_command_can_be_copied(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
+    command = f"urlshortener backup /{'long' * 15}"
+    findings.append(note("backup", "none", f"Run `{command}`"))
+    assert f'data-copy="{command}"' in (await browser.get("/ui/health")).text
+
+
 async def test_the_page_says_that_everything_works(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings.append(ok("links", "answers"))
     assert "Everything works." in text_of(await browser.get("/ui/health"))

@@ -372,13 +372,30 @@ async def test_incomplete_forms_are_refused(browser: httpx.AsyncClient, links: L
 
 
 async def test_campaign_columns_are_added_to_the_url(browser: httpx.AsyncClient) -> None:
-    table = "url,UTM Source,Campaign,Tags\nhttps://example.com/a,poster,spring,print\n"
+    table = "url,UTM Source,Promotion,Tags\nhttps://example.com/a,poster,spring,print\n"
     checked = await check(browser, table)
-    assert re.findall(r'<label for="column-\d">(\w+)<', checked.text) == ["Campaign"]
+    assert re.findall(r'<label for="column-\d">(\w+)<', checked.text) == ["Promotion"]
     chosen = await send(browser, [*_Form(checked.text).fields, ("column-0", "utm_campaign")], check="yes")
     fields = dict(_Form(chosen.text).fields)
     assert fields["url"] == "https://example.com/a?utm_source=poster&utm_campaign=spring"
     assert fields["tags"] == "print"
+
+
+@pytest.mark.parametrize(
+    ("names", "query", "tags"),
+    [
+        ("Source,Campaign", "?utm_source=a&utm_campaign=b", "b"),
+        ("Campaign medium,Campaign Name", "?utm_medium=a&utm_campaign=b", ""),
+        ("utm_campaign,Campaign", "?utm_campaign=a", "b"),
+        ("Title,Campaign", "", "b"),
+        ("Source,Title", "", ""),
+    ],
+)
+async def test_short_names_of_campaign_columns_count_only_beside_another_one(
+    browser: httpx.AsyncClient, names: str, query: str, tags: str
+) -> None:
+    fields = dict(_Form((await check(browser, f"url,{names}\nhttps://example.com/,a,b")).text).fields)
+    assert (fields["url"], fields["tags"]) == (f"https://example.com/{query}", tags)
 
 
 @pytest.mark.parametrize(("language", "names"), [("ja", "リンク先,タイトル,タグ"), ("de", "Ziel,titel,Tags")])

@@ -21,7 +21,14 @@ from urlshortener.web import pages, translation
 from urlshortener.web.dashboard import render
 from urlshortener.web.dashboard.labels import value_name
 from urlshortener.web.dashboard.render import count_links
-from urlshortener.web.translation import language_of, load_templates, local_time, translate, use_language
+from urlshortener.web.translation import (
+    format_percent,
+    language_of,
+    load_templates,
+    local_time,
+    translate,
+    use_language,
+)
 
 URL = "https://example.com/"
 
@@ -162,3 +169,11 @@ async def test_the_first_page_loads_neither_catalogue_nor_templates_in_the_event
     browser.cookies.clear()
     assert (await browser.get(path, headers={"Accept": "text/html"})).text == "Text"
     assert threading.current_thread() not in threads
+
+
+@pytest.mark.parametrize(
+    ("language", "expected"), [("en", "1,200%"), ("de", "1.200\N{NO-BREAK SPACE}%"), ("ja", "1,200%")]
+)
+def test_percentages_are_formatted_for_the_language(language: str, expected: str) -> None:
+    with use_language(language):
+        assert format_percent(1200) == expected

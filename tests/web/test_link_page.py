@@ -4,6 +4,7 @@ import re
 from datetime import timedelta
 
 import httpx
+import pytest
 
 from tests.web.conftest import Clock, access_event
 from tests.web.pages import figures, shorten, text_of
@@ -69,9 +70,19 @@ async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: S
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", n, clock.at - timedelta(days=n // 20)) for n in range(44)])
     shown = figures(await browser.get("/ui/links/cat?period=today"))
-    assert (shown["Clicks by people"], shown["Previous period"]) == ("20 0 %", "20")
+    assert (shown["Clicks by people"], shown["Previous period"]) == ("20 0%", "20")
     week = figures(await browser.get("/ui/links/cat?period=7d"))
     assert (week["Clicks by people"], week["Previous period"]) == ("44", "0")
+
+
+@pytest.mark.parametrize(("days_ago", "expected"), [(8, "0"), (12, "0 -100%")])
+async def test_there_is_no_percentage_if_clicks_began_late_in_the_previous_period(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, days_ago: int, expected: str
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await stats.record([access_event("cat", n, clock.at - timedelta(days=days_ago)) for n in range(30)])
+    shown = figures(await browser.get("/ui/links/cat?period=7d"))
+    assert (shown["Clicks by people"], shown["Previous period"]) == (expected, "30")
 
 
 async def test_clicks_that_came_later_in_the_period_before_are_not_compared(

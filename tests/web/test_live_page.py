@@ -1,18 +1,22 @@
 """The page that shows how many clicks are answered, counted and waiting."""
 
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import httpx
 import pytest
+from msgspec.structs import replace
 
 from tests.links.stores import migrated_database
 from tests.web.conftest import Clock, access_event
 from tests.web.pages import shorten, text_of
+from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.delayed_clicks import DelayedClicks
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
+from urlshortener.principal import Role, admin_of
 from urlshortener.web.dashboard import live_page
 from urlshortener.web.dashboard.live_history import LiveHistory, RecentLinks
 
@@ -54,6 +58,16 @@ async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
     assert "Counted0" in page and "shows 2 clicks" in page
 
 
+async def test_the_hours_include_all_spaces(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, sessions: Sessions, clock: Clock
+) -> None:
+    await ApiKeys(sessions._database, clock).create(admin_of("team"), "a key", Role.VIEWER)
+    at = clock.at - timedelta(hours=1)
+    await stats.record([access_event("cat", 0, at), replace(access_event("dog", 1, at), space="team")])
+    page = text_of(await browser.get("/ui/live"))
+    assert "Counted2" in page and "last 24 hours shows 2 clicks" in page
+
+
 async def test_the_page_names_the_links_that_were_just_clicked(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -65,10 +79,10 @@ async def test_the_page_names_the_links_that_were_just_clicked(
     assert "Just clicked" not in page and "Most clicked today" in page and "dog1" in page
     await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0"), access_event("fox", 3, clock.at)])
     page = text_of(await browser.get("/ui/live"))
-    assert "Clicks today cat2 fox1" in page
+    assert "Clicks today /cat2 /fox1" in page
     assert "dog" not in page
     await browser.post("/ui/links/cat", data={"delete": "yes"})
-    assert "Clicks today fox1" in text_of(await browser.get("/ui/live"))
+    assert "Clicks today /fox1" in text_of(await browser.get("/ui/live"))
 
 
 def test_a_link_is_recent_for_a_minute_after_its_click() -> None:

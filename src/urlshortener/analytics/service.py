@@ -120,6 +120,12 @@ class AnalyticsService:
         names = [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
         return sum(stats.access_count for stats in (await self.period_stats_of(names, period)).values())
 
+    async def hours_of_all_spaces(self) -> Sequence[int]:
+        """Return the clicks on the links of all spaces in each hour of the last day, including those of bots."""
+        now, names = self.calendar.now(), [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
+        found = [await self.series(name, "hour", None, now, self.calendar.zone) for name in names]
+        return [sum(count for _, count in hour) for hour in zip(*(each.buckets for each in found), strict=True)]
+
     async def only_in(self, space: str, codes: Sequence[str]) -> Sequence[str]:
         """Return the codes whose links belong to a space."""
         return await self._spaces.select(space, [code for code in codes if is_link_key(code)])

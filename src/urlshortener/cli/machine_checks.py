@@ -58,11 +58,13 @@ async def check_backup(settings: Settings) -> list[Finding]:
     if {settings.links_url.scheme, settings.stats_url.scheme} != {"sqlite"} or not backends.links_exist(settings):
         return []
     subject, time = Message("backup"), await asyncio.to_thread(last_backup, settings)
+    command = _backup_command(settings)
     advice = Message(
         "Make a backup every day, and copy it to another machine. For systemd and Docker, see docs/backups.md. "
-        "With cron, run `crontab -e` as the user that runs the service, and add this line. "
-        "For a backup now, run it without the five time fields: `%(line)s`",
-        line=_crontab_line(settings),
+        "To make one now, run this as the user that runs the service: `%(command)s` "
+        "To repeat it every night, run `crontab -e` and add this line: `%(line)s`",
+        command=command,
+        line="0 3 * * * " + command.replace("%", r"\%"),  # cron would end the command at a percent sign
     )
     if time is None:
         return [note(subject, Message("none recorded; backups made with other tools are not detected"), advice)]
@@ -73,15 +75,14 @@ async def check_backup(settings: Settings) -> list[Finding]:
     return [ok(subject, Message("the last one was made on %(day)s", day=time.date()), advice)]
 
 
-def _crontab_line(settings: Settings) -> str:
-    """Return a line for a nightly backup. It sets variables, because cron lacks the service's environment."""
+def _backup_command(settings: Settings) -> str:
+    """Return a shell command for a backup. It sets variables, because cron lacks the service's environment."""
     folder = str(settings.data_dir.absolute())
     defaults = _backup_variables(Settings.read({"DATA_DIR": folder}))
     changed = {name: value for name, value in _backup_variables(settings).items() if value != defaults[name]}
     variables = " ".join(f"{name}={shlex.quote(value)}" for name, value in {"DATA_DIR": folder, **changed}.items())
     command = shlex.join([sys.executable, "-m", "urlshortener", "backup", "--keep", "14"])
-    line = f"0 3 * * * {variables} {command} ~/urlshortener-backups"
-    return line.replace("%", r"\%")  # cron would end the command at a percent sign
+    return f"{variables} {command} ~/urlshortener-backups"
 
 
 def _backup_variables(settings: Settings) -> dict[str, str]:

@@ -100,6 +100,11 @@ def format_number(number: int) -> str:
     return f"{number:,}".replace(",", _thousands_separator(_LANGUAGE.get()))
 
 
+def format_percent(number: int | str) -> str:
+    """Add the percent sign to a whole number, or to a text such as `<1`. Some languages put a space before it."""
+    return f"{format_number(number) if isinstance(number, int) else number}{_percent_sign(_LANGUAGE.get())}"
+
+
 def format_date(day: date, pattern: str = _DATE) -> str:
     """Format a date or a time with one of Babel's patterns. If the pattern is a Message, it is translated first."""
     return _date_pattern(translate(pattern)).apply(day, _locale(_LANGUAGE.get()))
@@ -180,6 +185,7 @@ def load_templates(package: str) -> Environment:
         "ngettext": _ngettext,
         "language": _LANGUAGE.get,
         "number": format_number,
+        "percent": format_percent,
     }
     templates.filters |= {
         "translate": translate,
@@ -260,6 +266,11 @@ def _thousands_separator(language: str) -> str:
     from babel.numbers import get_group_symbol
 
     return get_group_symbol(_locale(language))
+
+
+@cache
+def _percent_sign(language: str) -> str:
+    return str(_locale(language).percent_formats[None].suffix[0])
 
 
 @cache

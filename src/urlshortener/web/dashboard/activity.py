@@ -1,7 +1,7 @@
 """The page "Activity": shows admins which links a person or an API key has created or changed."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import pairwise
@@ -20,7 +20,7 @@ from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
-from urlshortener.web.dashboard.change_descriptions import describe
+from urlshortener.web.dashboard.change_descriptions import describe, find_change
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
@@ -37,11 +37,14 @@ _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 class ActivityPage:
     """Finds changes by name, so it also works for people who were removed and keys that were revoked."""
 
-    def __init__(self, links: LinkService, people: People, keys: ApiKeys, public_url: PublicUrl) -> None:
+    def __init__(
+        self, links: LinkService, people: People, keys: ApiKeys, public_url: PublicUrl, now: Callable[[], datetime]
+    ) -> None:
         self._links = links
         self._people = people
         self._keys = keys
         self._public_url = public_url
+        self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the latest links and changes of the person or key in the query parameter `name`."""
@@ -69,6 +72,7 @@ class ActivityPage:
             created=created,
             entries=entries,
             links=await find_links(self._links, principal, [entry.code for entry in entries]),
+            can_undo=lambda change, link: change.reversal(link, self._now()) != Change(),
             safe_versions=await self._find_safe_versions(principal, name, entries),
             is_first_page=before is None,
             next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,
@@ -77,13 +81,15 @@ class ActivityPage:
         )
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Restore or enable a link, and show the same page again."""
+        """Restore a deleted link or undo a change, and show the same page again."""
         form = await read_form(request)
         if "restore" in form:
             await self._links.restore(principal, form["restore"])
         else:
-            own_hosts = self._public_url.own_hosts(request.scope)
-            await self._links.update(principal, form.get("enable", ""), Change(enabled=True), own_hosts)
+            link = await self._links.get(principal, form.get("undo", ""))
+            change = await find_change(self._links, principal, link.code, form.get("version", ""))
+            if change and (reversal := change.reversal(link, self._now())) != Change():
+                await self._links.update(principal, link.code, reversal, self._public_url.own_hosts(request.scope))
         return redirect(_page_url(request))
 
     async def _find_safe_versions(
@@ -105,7 +111,9 @@ class ActivityPage:
 
 
 def _page_url(request: Request) -> str:
-    query = {name: text[:_MAX_NAME_LENGTH] for name in ("name", "before") if (text := request.query_params.get(name))}
+    query = {"name": request.query_params.get("name", "")[:_MAX_NAME_LENGTH]}
+    if cursor := _parse_cursor(request.query_params.get("before", "")):
+        query["before"] = _format_cursor(cursor)
     return f"{ACTIVITY}?{urlencode(query)}"
 
 

@@ -1,5 +1,6 @@
-"""Describes the changes of a link in words, and finds those that the graph marks."""
+"""Finds the changes of a link, and describes them in words."""
 
+import re
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from datetime import datetime, tzinfo
@@ -8,7 +9,9 @@ from typing import Any
 from markupsafe import Markup
 
 from urlshortener.links.history import LinkChange
+from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
+from urlshortener.principal import Principal
 from urlshortener.web.dashboard.clicks import Clicks
 from urlshortener.web.dashboard.link_form import FORWARD_QUERY_LABELS
 from urlshortener.web.translation import local_end, local_time, translate, translate_to_html
@@ -40,8 +43,11 @@ def describe(change: LinkChange, zone: tzinfo, max_text_length: int = _MAX_LENGT
     parts = (
         _describe_field(name, before, after, zone, max_text_length) for name, (before, after) in change.fields.items()
     )
+    *others, last = [translate_to_html(part) for part in parts] or [Markup()]
     # Translators: separates the changes that somebody made at the same time
-    return translate_to_html(Message("; ")).join(map(translate_to_html, parts))
+    separator = translate_to_html(Message("; "))
+    # After a URL, a new line begins anyway.
+    return Markup().join([*(part + (" " if part.endswith("</span>") else separator) for part in others), last])
 
 
 def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_length: int) -> Message:
@@ -75,6 +81,14 @@ def _format(name: str, value: Any, zone: tzinfo, max_text_length: int) -> str:
 
 def _truncate(text: str, max_length: int) -> str:
     return text if len(text) <= max_length else f"{text[:max_length]}…"
+
+
+async def find_change(links: LinkService, principal: Principal, code: str, version: str) -> LinkChange | None:
+    """Return the change that created a version of a link, if there is one. `version` is text from a request."""
+    if not re.fullmatch("[0-9]{1,9}", version):
+        return None
+    history = await links.history(principal, code, 1, before=int(version) + 1)
+    return next((change for change in history.changes if change.version == int(version)), None)
 
 
 def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None, zone: tzinfo) -> Mapping[str, int]:

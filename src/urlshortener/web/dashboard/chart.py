@@ -7,13 +7,20 @@ HEIGHT = 100
 _GAP = 0.15  # between two bars, relative to their distance
 _MIN_HEIGHT = 2  # so that one click is visible beside a thousand
 _MAX_LABELS = 7
-_ROUND = (2, 4, 6, 8, 10, 12, 16, 20, 30, 40, 50, 60, 80, 100)  # all are even
+_ROUND = (2, 4, 6, 8, 10, 12, 16, 20, 30, 40, 50, 60, 80, 100)
+_PARTS = {1: 5, 2: 4, 3: 3, 4: 4, 5: 5, 6: 3, 8: 4, 12: 4, 16: 4}  # of a scale, by the leading digits of its top
 
 
 def round_up(count: int) -> int:
-    """Round a count up for the top of a scale. The result is even, so the middle is a whole number."""
+    """Round a count up for the top of a scale."""
     unit: int = 10 ** max(0, len(str(count)) - 2)
     return next(number * unit for number in _ROUND if number * unit >= count)
+
+
+def ticks(top: int) -> Sequence[int]:
+    """Return the numbers beside a chart, from a result of `round_up` down to 0. They are round and evenly spaced."""
+    parts = min(top, _PARTS[int(str(top).rstrip("0"))])
+    return range(top, -1, -top // parts)
 
 
 def bars(counts: Sequence[int], highest: int) -> str:

@@ -24,7 +24,7 @@ from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.clicks_view import PERIODS, View, days_of
-from urlshortener.web.translation import DAY_AND_MONTH, format_range, local_time
+from urlshortener.web.translation import DAY_AND_MONTH, format_percent, format_range, local_time
 
 _DAY = timedelta(days=1)
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
@@ -66,7 +66,11 @@ class Clicks:
     has_ended: bool  # whether the period is over
     read_at: datetime
     series_start: date | None  # set if the first days of the period are too old for the series
-    has_only_months: bool  # whether `series` lists merged months as their first days, so only `graph` may be shown
+    first_single_day: date | None  # set if `series` has earlier months as their first days, so only `graph` is valid
+
+    @property
+    def has_only_months(self) -> bool:
+        return self.first_single_day is not None
 
     @property
     def previous_total(self) -> int | None:
@@ -74,7 +78,7 @@ class Clicks:
 
     @property
     def change(self) -> str:
-        return _format_change(self.total, self.previous_total)
+        return _format_change(self.total, self.series.previous, self.interval)
 
     @property
     def graph_interval(self) -> str:
@@ -97,6 +101,10 @@ class Clicks:
     def scale(self) -> int:
         """The number at the top of the graph."""
         return chart.round_up(max(*(count for _, count in self.graph.buckets), *(self.graph.previous or [0]), 0))
+
+    @property
+    def ticks(self) -> Sequence[int]:
+        return chart.ticks(self.scale)
 
     @property
     def paths(self) -> Mapping[str, str]:
@@ -146,7 +154,7 @@ class GroupTotal:
     """The clicks by people on the links of a group in a period."""
 
     clicks: int
-    change: str  # from the previous period, such as `+12 %`; empty if it is unknown or misleading
+    change: str  # from the previous period, such as `+12%`; empty if it is unknown or misleading
     previous: int | None  # the clicks in that period, if they are known
     percent_of_all: int  # of the clicks on all links
 
@@ -195,9 +203,8 @@ class ClicksReader:
         clicks = sum(count for _, count in series.buckets)
         all_clicks = of_all[ALL_LINKS].access_count - of_all[ALL_LINKS].bots
         previous = None if series.previous is None else sum(series.previous)
-        return GroupTotal(
-            clicks, _format_change(clicks, previous), previous, 100 * clicks // max(all_clicks, clicks, 1)
-        )
+        change = _format_change(clicks, series.previous, "day")
+        return GroupTotal(clicks, change, previous, 100 * clicks // max(all_clicks, clicks, 1))
 
     async def read_all_time_by_link(self, group: LinkGroup) -> Mapping[str, int]:
         """Return the clicks by people since the links were created, by code, most clicks first. Raises Unavailable."""
@@ -238,7 +245,7 @@ class ClicksReader:
             self._has_ended(period),
             self._calendar.now(),
             first_day if is_shortened else None,
-            has_only_months,
+            self._calendar.first_single_day if has_only_months else None,
         )
 
     async def _read_all_time(self, subject: str | LinkGroup) -> AllTime | None:
@@ -330,12 +337,19 @@ def _month_before(month: Period, *, has_ended: bool) -> Period:
     return Period(start, month.start if has_ended else min(month.start, start + (month.end - month.start)))
 
 
-def _format_change(total: int, before: int | None) -> str:
-    """Return the change from the previous period, such as `+12 %`. Empty if that period had too few clicks."""
-    if before is None or before < _MIN_FOR_PERCENT:
+def _format_change(total: int, previous: Sequence[int] | None, interval: Interval) -> str:
+    """Return the change from the previous period, such as `+12%`. Empty if the comparison would be misleading.
+
+    That is the case if the previous period has few clicks, or none in the first half of its days. Then the links were
+    probably not in use yet.
+    """
+    before = sum(previous or ())
+    if previous is None or before < _MIN_FOR_PERCENT:
+        return ""
+    if interval == "day" and not any(previous[: (len(previous) + 1) // 2]):
         return ""
     percent = round(100 * (total - before) / before)
-    return f"{percent:+d} %" if percent else "0 %"
+    return ("+" if percent > 0 else "") + format_percent(percent)
 
 
 def format_period(period: Period) -> str:

@@ -87,11 +87,12 @@ class LinkTable:
         names = _with_url(_with_english_names(table.names), rows)
         unknown = {*unknown_columns(names), *redundant_columns(names)}
         fields = match_columns(["" if name in unknown else name for name in names])
-        values = [_values(fields, names, row) for row in rows]
+        parameters = _parameter_columns(names)
+        values = [_values(fields, list(map(parameters.get, names)), row) for row in rows]
         columns = [name for name in COLUMNS if name in _ALWAYS_SHOWN or any(each.get(name) for each in values)]
         cells = [[each.get(name, "") for name in columns] for each in values]
         all_columns = itertools.zip_longest(names, *(row.cells[: len(names)] for row in rows), fillvalue="")
-        unused = [column for column in all_columns if column[0] in unknown and not _parameter(column[0])]
+        unused = [column for column in all_columns if column[0] in unknown and column[0] not in parameters]
         return cls(columns, cells, [row.number for row in rows], unused, list(_without_name(names, rows)))
 
     @classmethod
@@ -194,17 +195,24 @@ def _use_column(cells: dict[str, list[str]], choice: str, column: Sequence[str])
         cells[name] = [new or old for old, new in pairs]
 
 
-def _parameter(name: str) -> str:
-    """Return the campaign parameter for a column such as `UTM Source`, or an empty string."""
-    parameter = name.lower().replace(" ", "_")
-    return parameter if parameter in PARAMETERS else ""
+def _parameter_columns(names: Sequence[str]) -> Mapping[str, str]:
+    """Return the campaign parameter of each column that has one, such as `UTM Source` or `Campaign source`.
+
+    `Source`, `Medium` and `Campaign` may mean something else, so they count only beside another of these columns.
+    """
+    known = {text.lower(): name for name, (label, _) in PARAMETERS.items() for text in (name, label, translate(label))}
+    found = {name: known.get(name.lower()) or known.get(name.lower().replace(" ", "_")) for name in names}
+    clear = {name: parameter for name, parameter in found.items() if parameter}
+    short = {name: f"utm_{name.lower()}" for name in names if name.lower() in ("source", "medium", "campaign")}
+    short = {name: parameter for name, parameter in short.items() if parameter not in clear.values()}
+    return clear | short if len(clear) + len(short) > 1 else clear
 
 
-def _values(fields: Sequence[str | None], names: Sequence[str], row: TableRow) -> Mapping[str | None, str]:
-    """Return the cells of a row by their field. Campaign parameters are added to the URL."""
+def _values(fields: Sequence[str | None], parameters: Sequence[str | None], row: TableRow) -> Mapping[str | None, str]:
+    """Return the cells of a row by their field. The cells of campaign parameters are added to the URL."""
     values = dict(zip(fields, row.cells, strict=False))
-    parameters = dict(zip(map(_parameter, names), row.cells, strict=False))
-    values["url"] = add_parameters(values.get("url", ""), parameters)
+    campaign = {name: cell for name, cell in zip(parameters, row.cells, strict=False) if name}
+    values["url"] = add_parameters(values.get("url", ""), campaign)
     return values
 
 

@@ -1,7 +1,6 @@
 """The page of a link, with tabs for its clicks, settings, QR code and history."""
 
 import asyncio
-import re
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import Any
@@ -19,7 +18,7 @@ from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import HOME
-from urlshortener.web.dashboard.change_descriptions import describe, find_target_changes
+from urlshortener.web.dashboard.change_descriptions import describe, find_change, find_target_changes
 from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.clicks_view import PERIODS, View
@@ -131,11 +130,8 @@ class LinkPages:
 
     async def _target_before(self, principal: Principal, link: Link, version: str) -> str | None:
         """Return the target that the change with this version replaced, if there is one."""
-        if not re.fullmatch("[0-9]{1,9}", version):
-            return None
-        history = await self._links.history(principal, link.code, 1, before=int(version) + 1)
-        changes = (change for change in history.changes if change.version == int(version) and "target" in change.fields)
-        return next((change.fields["target"][0] for change in changes), None)
+        change = await find_change(self._links, principal, link.code, version)
+        return change.fields["target"][0] if change and "target" in change.fields else None
 
     async def _show_clicks(self, request: Request, principal: Principal, link: Link) -> Response:
         zone, view = reader_zone(request), self._view(request, link)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 from urllib.parse import parse_qsl, urlencode
 
@@ -9,9 +10,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import InvalidRequest, NotFound, Unavailable
+from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
 from urlshortener.links.link import Link
-from urlshortener.links.selection import ALL, LinkFilter, LinkPage
+from urlshortener.links.selection import ALL, DELETED, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
@@ -54,6 +55,7 @@ from urlshortener.web.public_url import PublicUrl
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
+_MAX_URL_LENGTH = 80  # in an error message
 
 
 class ListPages:
@@ -94,6 +96,8 @@ class ListPages:
             request.app.state.limits.count_new_links(request.scope, principal)
             own_hosts = self._public_url.own_hosts(request.scope)
             link, _ = await self._links.create_or_reuse(principal, read_new_link(form), own_hosts)
+        except CodeTaken as error:
+            return await self._list_page(request, principal, form, await self._explain_taken(principal, error))
         except InvalidRequest as error:
             return await self._list_page(request, principal, form, error)
         except Unavailable as error:
@@ -102,6 +106,23 @@ class ListPages:
             return await self._list_page(request, principal, form, InvalidRequest(error.message))
         self._campaigns.add(link.target)
         return redirect(f"{HOME}?{urlencode({'created': link.code})}")
+
+    async def _explain_taken(self, principal: Principal, error: CodeTaken) -> InvalidRequest:
+        """Say which link has the code. If it is purged or belongs to another space, return the error unchanged."""
+        code = error.taken
+        with suppress(NotFound, Unavailable):
+            target = (await self._links.get(principal, code)).target
+            url = target if len(target) <= _MAX_URL_LENGTH else f"{target[:_MAX_URL_LENGTH]}…"
+            return InvalidRequest(
+                Message("The code %(code)s is already in use for %(url)s", code=code, url=url), "code"
+            )
+        with suppress(Unavailable):
+            if await self._links.count(principal, LinkFilter(codes=(code,), state=DELETED), 1):
+                text = Message(
+                    "The code %(code)s belongs to a deleted link. Restore that link, or choose another code.", code=code
+                )
+                return InvalidRequest(text, "code")
+        return error
 
     async def download(self, request: Request, principal: Principal) -> Response:
         """Send the links with the codes in the URL, or all links that match its filters, as a CSV file."""

@@ -8,7 +8,6 @@ from datetime import datetime
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import NotFound, Unavailable
@@ -33,7 +32,7 @@ class LiveCounts:
     at: datetime
     counted: int
     waiting: int | None
-    by_hour: Sequence[int]  # counted in the last 24 hours, on the links of the first space
+    by_hour: Sequence[int]  # counted in the last 24 hours
     is_current: bool = True
 
     @property
@@ -119,7 +118,7 @@ class LivePage:
         try:
             counted, waiting = await self._explainer.count_today()
             self._recent_links.add(loop_time, await self._analytics.clicks_of_today())
-            hours = await self._analytics.series(ALL_LINKS, "hour", None, None, self._analytics.calendar.zone)
+            hours = await self._analytics.hours_of_all_spaces()
         except Unavailable:
             self._counts = self._counts and replace(self._counts, waiting=None, is_current=False)
             self._unknown_at = loop_time
@@ -127,5 +126,5 @@ class LivePage:
             return
         if waiting is None:
             self._unknown_at = loop_time
-        self._counts = LiveCounts(self._now(), counted, waiting, [count for _, count in hours.buckets[-_SHOWN_HOURS:]])
+        self._counts = LiveCounts(self._now(), counted, waiting, hours[-_SHOWN_HOURS:])
         self._history.add(loop_time, counted, waiting or 0)

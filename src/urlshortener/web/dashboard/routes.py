@@ -77,7 +77,7 @@ def dashboard_routes(
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url)
     live = LivePage(links, analytics, explainer, systems, now)
     account = AccountPage(people, sessions, sign_in)
-    activity = ActivityPage(links, people, api_keys, public_url)
+    activity = ActivityPage(links, people, api_keys, public_url, now)
     routes = [
         language_route(sign_in),
         *sign_in.routes(),
