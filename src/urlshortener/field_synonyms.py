@@ -13,7 +13,9 @@ _SYNONYMS = {
     "title": "name linkname linktitle",
     "tags": "tag label labels category categories campaign campaigns group groups",
     "note": "notes comment comments description remark remarks",
-    "expires_at": "expiry expiration expirationdate expirydate expireson expiresin expirein validuntil ttl",
+    "expires_at": "expiry expiration expirationdate expirydate expireson expiresin expirein validuntil ttl "
+    "enddate lastday",
+    "starts_at": "startdate firstday",
     "enabled": "active isactive disabled archived paused",
     "items": "urls links",
     "limit": "perpage pagesize itemsperpage count size top",

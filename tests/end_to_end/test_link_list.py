@@ -49,6 +49,19 @@ def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
         expect(page.locator("#announcement")).to_have_text("1 link")
 
 
+def test_shortcuts_work_again_after_a_tag_is_added(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 2)
+        rows.first.get_by_role("checkbox").check()
+        page.keyboard.press("t")
+        page.keyboard.type("typed")
+        page.keyboard.press("Enter")
+        expect(rows.first).to_contain_text("typed")
+        expect(rows.first).to_be_focused()
+        page.keyboard.press("Escape")
+        expect(rows.first.get_by_role("checkbox")).not_to_be_checked()
+
+
 def test_a_search_clears_the_selection_and_survives_escape(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 2)

@@ -4,6 +4,7 @@ import html
 import re
 from dataclasses import replace
 from datetime import timedelta
+from typing import Any
 
 import httpx
 import pytest
@@ -70,7 +71,7 @@ async def test_deleted_and_disabled_links_can_be_brought_back(browser: httpx.Asy
     await press(browser, page, "Restore dog")
     text = text_of(await press(browser, page, "Undo this change to cat"))
     assert "has been restored since then" in text and "This change is no longer in effect." in text
-    assert await found(browser, state="active") == ["dog", "cat"]
+    assert sorted(await found(browser, state="active")) == ["cat", "dog"]
 
 
 async def test_undoing_a_change_restores_its_fields_unless_they_were_changed_again(
@@ -88,17 +89,59 @@ async def test_undoing_a_change_restores_its_fields_unless_they_were_changed_aga
         assert after == replace(before, title="Corrected", version=4, updated_at=after.updated_at)
 
 
-async def test_undoing_a_change_disables_the_link_if_its_old_end_has_passed(
-    browser: httpx.AsyncClient, links: Links, clock: Clock
+@pytest.mark.parametrize("field", ["target", "expired_url"])
+async def test_undo_never_restores_a_url_that_the_same_name_has_set(
+    browser: httpx.AsyncClient, links: Links, field: str
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
-    await links.service.update(ADMIN, "cat", Change(expires_at=clock.at + timedelta(hours=1)), NO_HOSTS)
+    for principal, url in (
+        (ADMIN, "https://example.com/good"),
+        *((INTRUDER, f"https://evil.example/{n}") for n in "12"),
+    ):
+        values: dict[str, Any] = {field: url, "title": url}
+        await links.service.update(principal, "cat", Change(**values), NO_HOSTS)
+    for version, url in (("4", "https://evil.example/2"), ("3", "https://example.com/good")):
+        page = await browser.post(
+            "/ui/activity?name=ci", data={"undo": "cat", "version": version}, follow_redirects=True
+        )
+        assert getattr(await links.service.get(ADMIN, "cat"), field) == url
+    assert (await links.service.get(ADMIN, "cat")).title == "https://example.com/good"
+    assert text_of(page).count("This change is no longer in effect.") == 2
+
+
+async def test_undo_keeps_tags_that_were_added_later(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat", tags="pets")
+    await links.service.update(INTRUDER, "cat", Change(tags=("spam",)), NO_HOSTS)
+    await save(browser, "cat", tags="spam, new")
+    await press(browser, await browser.get("/ui/activity?name=ci"), "Undo this change to cat")
+    assert (await links.service.get(ADMIN, "cat")).tags == ("new", "pets")
+
+
+@pytest.mark.parametrize("field", ["starts_at", "expires_at"])
+async def test_a_date_that_cannot_be_restored_does_not_prevent_the_rest(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, field: str
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    dates: dict[str, Any] = {field: clock.at + timedelta(hours=1 if field == "expires_at" else 9)}
+    await links.service.update(ADMIN, "cat", Change(**dates), NO_HOSTS)
     clock.advance(hours=2)
-    await links.service.update(INTRUDER, "cat", Change("https://evil.example/", expires_at=None), NO_HOSTS)
+    await links.service.update(INTRUDER, "cat", Change("https://evil.example/", None, starts_at=None), NO_HOSTS)
+    if field == "starts_at":
+        await links.service.update(ADMIN, "cat", Change(expires_at=clock.at + timedelta(hours=1)), NO_HOSTS)
     page = await press(browser, await browser.get("/ui/activity?name=ci"), "Undo this change to cat")
-    link = await links.service.get(ADMIN, "cat")
-    assert (link.target, link.enabled) == ("https://example.com/", False)
-    assert "Undo this change" not in page.text
+    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
+    assert "A part of this change cannot be undone here." in page.text and "no longer in effect" not in page.text
+
+
+async def test_a_deleted_link_can_be_restored_with_its_earlier_target(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    for number in range(2):
+        await links.service.update(INTRUDER, "cat", Change(f"https://evil.example/{number}"), NO_HOSTS)
+    await links.service.delete(INTRUDER, "cat")
+    page = await browser.get("/ui/activity?name=ci")
+    assert "key ci also changed the target of this link." in text_of(page)
+    await press(browser, page, "Restore it with the earlier target https://example.com/")
+    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
 
 
 async def test_each_key_leads_to_its_activity(
@@ -132,7 +175,9 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", url="https://evil.example/")
     await save(browser, "cat", title="Cat")
-    url = follow(await browser.get("/ui/activity?name=admin"), "Restore it anyway…")  # admin also created the link
+    url = follow(
+        await browser.get("/ui/activity?name=admin"), "Review and restore https://example.com/"
+    )  # admin also created the link
     form = await settings_form(browser, "cat", **httpx.URL(url).params)
     assert (await links.service.get(ADMIN, "cat")).target == "https://evil.example/"
     for version in ("0", "3", "99", "x"):
@@ -140,7 +185,7 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
     repaired = text_of(await browser.get("/ui/activity?name=admin"))
-    assert "Now leads to https://example.com/" in repaired and repaired.count("Restore it anyway") == 1
+    assert "Now leads to https://example.com/" in repaired and repaired.count("Review and restore") == 1
 
 
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(

@@ -275,12 +275,17 @@ async def test_all_time_of_a_new_tag_begins_with_its_first_link(campaign: httpx.
     assert table[1:] == ["2026-11-23,2", "2026-11-24,0", "2026-11-25,0"]
 
 
+async def test_the_form_for_other_dates_begins_with_the_shown_period(campaign: httpx.AsyncClient) -> None:
+    page = await campaign.get("/ui/clicks?period=7d")
+    assert re.findall('type="date"[^>]* value="([^"]*)"', page.text) == ["2026-11-17", "2026-11-23"]
+
+
 def test_calendar_periods_cross_the_new_year_and_leave_out_deleted_days() -> None:
     today = date(2027, 1, 3)  # a Sunday
     periods = clicks_view.calendar_periods(date(2026, 12, 1), today)
     assert periods["Last week"] == (date(2026, 12, 21), date(2026, 12, 27))
     assert periods["Last month"] == (date(2026, 12, 1), date(2026, 12, 31))
-    assert list(clicks_view.calendar_periods(date(2027, 1, 1), today)) == ["This month", "Yesterday"]
+    assert list(clicks_view.calendar_periods(date(2027, 1, 1), today)) == ["Yesterday", "This month"]
 
 
 async def test_links_and_clicks_can_be_exported_from_the_import_page(campaign: httpx.AsyncClient) -> None:

@@ -46,7 +46,7 @@ async def test_https_is_added_to_an_address_without_scheme(browser: httpx.AsyncC
 async def test_the_form_keeps_its_input_after_an_error(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     response = await shorten(browser, "https://other.example/?a=<b>", code="cat", title="Another & one")
-    assert "The code cat is already in use" in response.text
+    assert "The short link /cat already leads to" in response.text
     assert 'value="https://other.example/?a=&lt;b&gt;"' in response.text
     assert 'value="Another &amp; one"' in response.text
 
@@ -54,9 +54,9 @@ async def test_the_form_keeps_its_input_after_an_error(browser: httpx.AsyncClien
 async def test_the_form_says_which_link_has_a_code(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/first", code="cat")
     form = {"url": "https://example.com/second", "code": "cat"}
-    assert "already in use for https://example.com/first" in (await browser.post("/ui", data=form)).text
+    assert "/cat already leads to https://example.com/first" in (await browser.post("/ui", data=form)).text
     await browser.post("/ui/links/cat", data={"delete": "yes"})
-    assert "The code cat belongs to a deleted link." in (await browser.post("/ui", data=form)).text
+    assert "The short link /cat was deleted" in (await browser.post("/ui", data=form)).text
 
 
 async def test_an_identical_link_is_reused_on_request(browser: httpx.AsyncClient) -> None:

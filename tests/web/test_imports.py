@@ -387,15 +387,26 @@ async def test_campaign_columns_are_added_to_the_url(browser: httpx.AsyncClient)
         ("Source,Campaign", "?utm_source=a&utm_campaign=b", "b"),
         ("Campaign medium,Campaign Name", "?utm_medium=a&utm_campaign=b", ""),
         ("utm_campaign,Campaign", "?utm_campaign=a", "b"),
+        ("Channel,Medium", "?utm_source=a&utm_medium=b", ""),
         ("Title,Campaign", "", "b"),
         ("Source,Title", "", ""),
     ],
 )
-async def test_short_names_of_campaign_columns_count_only_beside_another_one(
+async def test_an_ambiguous_name_is_a_campaign_column_only_if_there_is_another_one(
     browser: httpx.AsyncClient, names: str, query: str, tags: str
 ) -> None:
     fields = dict(_Form((await check(browser, f"url,{names}\nhttps://example.com/,a,b")).text).fields)
     assert (fields["url"], fields["tags"]) == (f"https://example.com/{query}", tags)
+
+
+@pytest.mark.parametrize(
+    ("source", "url"), [("/old", "https://example.com/"), ("a", "https://example.com/?utm_source=b")]
+)
+async def test_a_source_column_is_not_guessed_if_it_has_paths_or_the_url_has_a_source(
+    browser: httpx.AsyncClient, source: str, url: str
+) -> None:
+    page = await check(browser, f"Source,Destination,Campaign\n{source},{url},spring")
+    assert dict(_Form(page.text).fields)["url"] == url
 
 
 @pytest.mark.parametrize(("language", "names"), [("ja", "リンク先,タイトル,タグ"), ("de", "Ziel,titel,Tags")])

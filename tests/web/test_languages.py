@@ -89,7 +89,7 @@ async def test_errors_of_forms_are_translated(browser: httpx.AsyncClient) -> Non
     assert "Die URL muss mit https:// oder http:// beginnen." in text_of(await shorten(browser, "cat"))
     assert "Der Titel darf höchstens" in text_of(await shorten(browser, URL, title="x" * 5000))
     await shorten(browser, URL, code="cat")
-    assert "Der Code cat ist bereits vergeben" in text_of(await shorten(browser, URL, code="cat"))
+    assert "Der Kurzlink /cat führt bereits zu" in text_of(await shorten(browser, URL, code="cat"))
     table = await browser.post("/ui/import", files={"table": f"url,expires_at\n{URL},bald".encode()})
     assert "bald ist kein Datum." in text_of(table)
     table = await browser.post("/ui/import", files={"table": f"url,forward_path\n{URL},vielleicht".encode()})

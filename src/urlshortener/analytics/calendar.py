@@ -1,4 +1,4 @@
-"""Knows the current day, and for which days counts are still stored."""
+"""Date ranges and retention limits for analytics."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -31,7 +31,7 @@ class Period:
 
 @dataclass(slots=True)
 class Calendar:
-    """The days of the analytics service. They begin at midnight in `zone`."""
+    """Computes periods, and which of their counts are still stored. Days begin at midnight in `zone`."""
 
     now: Callable[[], datetime]
     retention: Retention

@@ -46,7 +46,7 @@ class RecordReader:
             records[code] = [*_combine(days, archived.get(code, [])), *self._by_day(clicks)]
         return records
 
-    async def records_without_earlier_clicks(
+    async def records_without_legacy_clicks(
         self, codes: Sequence[str], period: Period
     ) -> Mapping[str, Sequence[tuple[int, DayRecord]]]:
         """Like `records_of`, but faster. Clicks that were counted by versions without day records are left out."""

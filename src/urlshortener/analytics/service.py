@@ -120,7 +120,7 @@ class AnalyticsService:
         names = [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
         return sum(stats.access_count for stats in (await self.period_stats_of(names, period)).values())
 
-    async def hours_of_all_spaces(self) -> Sequence[int]:
+    async def hourly_clicks_of_all_spaces(self) -> Sequence[int]:
         """Return the clicks on the links of all spaces in each hour of the last day, including those of bots."""
         now, names = self.calendar.now(), [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
         found = [await self.series(name, "hour", None, now, self.calendar.zone) for name in names]
@@ -255,7 +255,7 @@ class AnalyticsService:
         """
         key = value and value_key(*value)
         clicks = {code: Counter[int]() for code in codes}
-        for code, records in (await self._reader.records_without_earlier_clicks(codes, period)).items():
+        for code, records in (await self._reader.records_without_legacy_clicks(codes, period)).items():
             for day, record in records:
                 clicks[code][day] += record.get(key, 0) if key else clicks_by_people(record)
         return clicks

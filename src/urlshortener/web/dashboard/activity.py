@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
-from itertools import pairwise
+from functools import partial
 from urllib.parse import urlencode
 
 from starlette.requests import Request
@@ -14,8 +14,8 @@ from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.errors import NotFound
 from urlshortener.link_key import is_link_key
-from urlshortener.links.history import ActivityEntry, ChangeCursor
-from urlshortener.links.link import Change
+from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
+from urlshortener.links.reversal import URL_FIELDS, find_retargeting, plan_reversal
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
@@ -72,8 +72,9 @@ class ActivityPage:
             created=created,
             entries=entries,
             links=await find_links(self._links, principal, [entry.code for entry in entries]),
-            can_undo=lambda change, link: change.reversal(link, self._now()) != Change(),
-            safe_versions=await self._find_safe_versions(principal, name, entries),
+            histories=await self._find_histories(principal, entries),
+            plan_reversal=partial(plan_reversal, now=self._now()),
+            find_retargeting=find_retargeting,
             is_first_page=before is None,
             next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,
             describe=describe,
@@ -81,33 +82,30 @@ class ActivityPage:
         )
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Restore a deleted link or undo a change, and show the same page again."""
+        """Restore a deleted link, undo one of its changes, or both. Then show the same page again."""
         form = await read_form(request)
         if "restore" in form:
-            await self._links.restore(principal, form["restore"])
+            link = await self._links.restore(principal, form["restore"])
         else:
             link = await self._links.get(principal, form.get("undo", ""))
-            change = await find_change(self._links, principal, link.code, form.get("version", ""))
-            if change and (reversal := change.reversal(link, self._now())) != Change():
-                await self._links.update(principal, link.code, reversal, self._public_url.own_hosts(request.scope))
+        if change := await find_change(self._links, principal, link.code, form.get("version", "")):
+            history = await self._links.history(principal, link.code, _MAX_SEARCHED_CHANGES)
+            reversal = plan_reversal(change, link, history, self._now())
+            if reversal.is_possible:
+                own_hosts = self._public_url.own_hosts(request.scope)
+                await self._links.update(principal, link.code, reversal.change, own_hosts)
         return redirect(_page_url(request))
 
-    async def _find_safe_versions(
-        self, principal: Principal, name: str, entries: Sequence[ActivityEntry]
-    ) -> Mapping[str, Sequence[int]]:
-        """Return, by code, the versions of the changes whose old target was not set by this person or key.
-
-        If the account was misused, restoring another old target could bring back the attacker's URL.
-        """
-        versions = {}
-        for code in {entry.code for entry in entries if "target" in entry.change.fields}:
+    async def _find_histories(
+        self, principal: Principal, entries: Sequence[ActivityEntry]
+    ) -> Mapping[str, LinkHistory]:
+        """Return the histories that show who has set a URL, by code. Other changes can be undone without them."""
+        codes = {entry.code for entry in entries if entry.is_link_deleted or URL_FIELDS & entry.change.fields.keys()}
+        histories = {}
+        for code in codes:
             with suppress(NotFound):  # the link has been erased meanwhile
-                history = await self._links.history(principal, code, _MAX_SEARCHED_CHANGES)
-                changes = [change for change in history.changes if "target" in change.fields]
-                versions[code] = [new.version for new, old in pairwise(changes) if old.changed_by != name]
-                if changes and history.next is None and history.created_by != name:  # it replaced the first target
-                    versions[code].append(changes[-1].version)
-        return versions
+                histories[code] = await self._links.history(principal, code, _MAX_SEARCHED_CHANGES)
+        return histories
 
 
 def _page_url(request: Request) -> str:

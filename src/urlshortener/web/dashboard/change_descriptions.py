@@ -46,7 +46,7 @@ def describe(change: LinkChange, zone: tzinfo, max_text_length: int = _MAX_LENGT
     *others, last = [translate_to_html(part) for part in parts] or [Markup()]
     # Translators: separates the changes that somebody made at the same time
     separator = translate_to_html(Message("; "))
-    # After a URL, a new line begins anyway.
+    # A URL has its own line, so it needs no separator.
     return Markup().join([*(part + (" " if part.endswith("</span>") else separator) for part in others), last])
 
 

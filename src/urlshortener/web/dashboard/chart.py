@@ -8,7 +8,7 @@ _GAP = 0.15  # between two bars, relative to their distance
 _MIN_HEIGHT = 2  # so that one click is visible beside a thousand
 _MAX_LABELS = 7
 _ROUND = (2, 4, 6, 8, 10, 12, 16, 20, 30, 40, 50, 60, 80, 100)
-_PARTS = {1: 5, 2: 4, 3: 3, 4: 4, 5: 5, 6: 3, 8: 4, 12: 4, 16: 4}  # of a scale, by the leading digits of its top
+_INTERVALS = {1: 5, 2: 4, 3: 3, 4: 4, 5: 5, 6: 3, 8: 4, 12: 4, 16: 4}  # on the y-axis, by the maximum's leading digits
 
 
 def round_up(count: int) -> int:
@@ -18,9 +18,9 @@ def round_up(count: int) -> int:
 
 
 def ticks(top: int) -> Sequence[int]:
-    """Return the numbers beside a chart, from a result of `round_up` down to 0. They are round and evenly spaced."""
-    parts = min(top, _PARTS[int(str(top).rstrip("0"))])
-    return range(top, -1, -top // parts)
+    """Return the y-axis ticks, from a result of `round_up` down to 0. They are round and evenly spaced."""
+    intervals = min(top, _INTERVALS[int(str(top).rstrip("0"))])
+    return range(top, -1, -top // intervals)
 
 
 def bars(counts: Sequence[int], highest: int) -> str:

@@ -66,7 +66,7 @@ class Clicks:
     has_ended: bool  # whether the period is over
     read_at: datetime
     series_start: date | None  # set if the first days of the period are too old for the series
-    first_single_day: date | None  # set if `series` has earlier months as their first days, so only `graph` is valid
+    first_single_day: date | None  # set if `series` contains merged months; show `graph` instead
 
     @property
     def has_only_months(self) -> bool:
@@ -114,6 +114,12 @@ class Clicks:
         """
         complete, scale = self._complete_points, self.scale
         counts = [count for _, count in self.graph.buckets[: complete + 1]]
+        if self.has_only_months:  # a line through a few months would look like a running total
+            ended = counts[:complete]
+            return {
+                "bars": chart.bars(ended, scale),
+                "bars current": chart.bars([0] * complete + counts[complete:], scale),
+            }
         previous = (self.graph.previous or [])[:complete]
         return {
             "area": chart.area(counts, scale),
@@ -142,6 +148,11 @@ class Clicks:
     def label(self, at: datetime, reader_zone: tzinfo) -> str:
         """Format a time for the graph. Hours are in the reader's time zone, and days in the one of the service."""
         return local_time(at, reader_zone if self.graph_interval == "hour" else self.zone, self._time_format)
+
+    def axis_label(self, position: int, reader_zone: tzinfo) -> str:
+        """Like `label`, for a point of the graph. Days have no year, so that the labels fit on a phone."""
+        at, _ = self.graph.buckets[position]
+        return local_time(at, self.zone, DAY_AND_MONTH) if self.graph_interval == "day" else self.label(at, reader_zone)
 
     def format_start_of_day(self, reader_zone: tzinfo) -> str:
         """Return when a day begins in the reader's time zone, such as `09:00`. Empty if that is midnight."""

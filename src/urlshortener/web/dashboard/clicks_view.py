@@ -44,10 +44,10 @@ def calendar_periods(oldest: date, today: date) -> Mapping[str, tuple[date, date
     """
     monday, first_of_month = today - today.weekday() * _DAY, today.replace(day=1)
     periods = {
+        Message("Yesterday"): (today - _DAY, today - _DAY),
         Message("Last week"): (monday - 7 * _DAY, monday - _DAY),
         Message("This month"): (first_of_month, today),
         Message("Last month"): ((first_of_month - _DAY).replace(day=1), first_of_month - _DAY),
-        Message("Yesterday"): (today - _DAY, today - _DAY),
     }
     return {label: days for label, days in periods.items() if days[0] >= oldest}
 
@@ -94,6 +94,12 @@ class View:
         if view.is_sorted:
             query["sort"] = "clicks"
         return f"{view.path}?{urlencode(query)}" if query else view.path
+
+    def first_day(self, today: date) -> date | None:
+        """Return the day on which the period begins, if it is known."""
+        if self.dates:
+            return self.dates[0]
+        return days_of(self.period, today)[0] if self.period in PERIODS else None
 
     @property
     def period_parameters(self) -> dict[str, object]:

@@ -44,10 +44,11 @@ COLUMNS = {
     "forward_path": Message("Subpages"),
     "enabled": Message("Enabled"),
 }
-CHOICES = {**COLUMNS, **{name: name for name in PARAMETERS}}
+CHOICES = {**COLUMNS, **{name: label for name, (label, _) in PARAMETERS.items()}}
 """The fields that people can assign to an unknown column."""
 
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
+_AMBIGUOUS_NAMES = {"source": "utm_source", "channel": "utm_source", "medium": "utm_medium", "campaign": "utm_campaign"}
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
 _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
 
@@ -87,7 +88,7 @@ class LinkTable:
         names = _with_url(_with_english_names(table.names), rows)
         unknown = {*unknown_columns(names), *redundant_columns(names)}
         fields = match_columns(["" if name in unknown else name for name in names])
-        parameters = _parameter_columns(names)
+        parameters = _parameter_columns(names, rows)
         values = [_values(fields, list(map(parameters.get, names)), row) for row in rows]
         columns = [name for name in COLUMNS if name in _ALWAYS_SHOWN or any(each.get(name) for each in values)]
         cells = [[each.get(name, "") for name in columns] for each in values]
@@ -195,17 +196,26 @@ def _use_column(cells: dict[str, list[str]], choice: str, column: Sequence[str])
         cells[name] = [new or old for old, new in pairs]
 
 
-def _parameter_columns(names: Sequence[str]) -> Mapping[str, str]:
+def _parameter_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Mapping[str, str]:
     """Return the campaign parameter of each column that has one, such as `UTM Source` or `Campaign source`.
 
-    `Source`, `Medium` and `Campaign` may mean something else, so they count only beside another of these columns.
+    A name such as `Source` may mean something else, so it is used only if there is another campaign column.
     """
     known = {text.lower(): name for name, (label, _) in PARAMETERS.items() for text in (name, label, translate(label))}
     found = {name: known.get(name.lower()) or known.get(name.lower().replace(" ", "_")) for name in names}
-    clear = {name: parameter for name, parameter in found.items() if parameter}
-    short = {name: f"utm_{name.lower()}" for name in names if name.lower() in ("source", "medium", "campaign")}
-    short = {name: parameter for name, parameter in short.items() if parameter not in clear.values()}
-    return clear | short if len(clear) + len(short) > 1 else clear
+    explicit = {name: parameter for name, parameter in found.items() if parameter}
+    columns = dict(explicit)
+    for word, parameter in _AMBIGUOUS_NAMES.items():
+        for place, name in enumerate(names):
+            if name.lower() == word and parameter not in columns.values() and _is_plausible(parameter, place, rows):
+                columns[name] = parameter
+    return columns if len(columns) > 1 else explicit
+
+
+def _is_plausible(parameter: str, place: int, rows: Sequence[TableRow]) -> bool:
+    """Whether a column could be this parameter: it has no paths or URLs, and no URL has the parameter already."""
+    has_paths = any("/" in cell for row in rows for cell in row.cells[place : place + 1])
+    return not has_paths and not any(f"{parameter}=" in cell for row in rows for cell in row.cells)
 
 
 def _values(fields: Sequence[str | None], parameters: Sequence[str | None], row: TableRow) -> Mapping[str | None, str]:

@@ -73,6 +73,7 @@ class KeyPages:
         example: str = "",
         error: InvalidRequest | None = None,
     ) -> Response:
+        origin = self._public_url.of(request.scope)
         return await render(
             "keys.html",
             form={"name": "", "end": "", "role": Role.EDITOR, **form},
@@ -82,8 +83,9 @@ class KeyPages:
             keys=await self._keys.list(principal),
             revoked_keys=await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS),
             roles=_ROLES,
-            origin=self._public_url.of(request.scope),
+            origin=origin,
             example=example,
+            general_example=_example(origin, "KEY", Role.EDITOR),
             zone=reader_zone(request),
             now=self._now(),
         )

@@ -114,12 +114,13 @@ class ListPages:
             target = (await self._links.get(principal, code)).target
             url = target if len(target) <= _MAX_URL_LENGTH else f"{target[:_MAX_URL_LENGTH]}…"
             return InvalidRequest(
-                Message("The code %(code)s is already in use for %(url)s", code=code, url=url), "code"
+                Message("The short link /%(code)s already leads to %(url)s", code=code, url=url), "code"
             )
         with suppress(Unavailable):
             if await self._links.count(principal, LinkFilter(codes=(code,), state=DELETED), 1):
                 text = Message(
-                    "The code %(code)s belongs to a deleted link. Restore that link, or choose another code.", code=code
+                    "The short link /%(code)s was deleted, but stays reserved. Restore it, or choose another one.",
+                    code=code,
                 )
                 return InvalidRequest(text, "code")
         return error

@@ -118,7 +118,7 @@ class LivePage:
         try:
             counted, waiting = await self._explainer.count_today()
             self._recent_links.add(loop_time, await self._analytics.clicks_of_today())
-            hours = await self._analytics.hours_of_all_spaces()
+            hours = await self._analytics.hourly_clicks_of_all_spaces()
         except Unavailable:
             self._counts = self._counts and replace(self._counts, waiting=None, is_current=False)
             self._unknown_at = loop_time

@@ -41,12 +41,13 @@ document.addEventListener("htmx:beforeSend", ({ detail: { elt, xhr } }) => {
 });
 
 async function copyFrom(button, pendingCopy) {
-  const isCopied = (pendingCopy && await pendingCopy) || await copy(button.dataset.copy);
+  const text = button.dataset.copy || location.href;
+  const isCopied = (pendingCopy && await pendingCopy) || await copy(text);
   if (!isCopied) return complain(texts().copyFailed);
   if (document.getElementById("complaint").textContent === texts().copyFailed) complain("");
   button.dataset.label ??= button.textContent;
   button.lastChild.textContent = texts().copied;
-  announce(texts().copiedName.replace("{}", () => button.dataset.name ?? button.dataset.copy));
+  announce(texts().copiedName.replace("{}", () => button.dataset.name ?? text));
   setTimeout(() => { button.lastChild.textContent = button.dataset.label; }, 3000);
 }
 
@@ -356,7 +357,8 @@ document.addEventListener("htmx:afterSettle", (event) => {
   // A screen reader notices that htmx has replaced the page only if the focus moves.
   // With `autofocus`, it would move too early, and Orca would continue to read somewhere else.
   const first = document.querySelector("[data-read-first]");
-  if (first) document.activeElement.blur(); // htmx has returned the focus to the form
+  const hasActed = staysInList && document.activeElement.matches("#selected:not(:has(.error)) input");
+  if (first || hasActed) document.activeElement.blur(); // htmx has returned the focus to the form
   const row = staysInList ? listedLinks()[lastRow] : null;
   const start = saved ?? first ?? row ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
   const message = document.querySelector("main p[role=alert]") ?? document.querySelector("p.message, #undo:not(:focus-within) p, #saved")?.firstChild;
