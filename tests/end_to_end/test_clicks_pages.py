@@ -186,6 +186,17 @@ def test_the_graph_shows_the_numbers_under_the_pointer(chromium: Browser, system
         expect(page.locator(".reading")).to_be_hidden()
 
 
+def test_the_link_to_a_view_can_be_copied(chromium: Browser, system: System) -> None:
+    with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Clicks", exact=True).click()
+        page.get_by_role("link", name="7 days").click()
+        page.wait_for_url("**/ui/clicks?period=7d")
+        page.get_by_role("button", name="Copy the link to this view").click()
+        expect(page.get_by_role("button", name="Copied")).to_be_visible()
+        assert page.evaluate("navigator.clipboard.readText()") == page.url
+
+
 def test_a_person_follows_a_campaign_without_javascript(chromium: Browser, system: System) -> None:
     code = create_link(system, title="Poster", tags=["town fair"])
     click(system, code)
@@ -195,7 +206,7 @@ def test_a_person_follows_a_campaign_without_javascript(chromium: Browser, syste
         page.get_by_role("link", name="Clicks on links with this tag").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Tag “town fair”")
         open_clicks(page, system, "/ui/tags/town%20fair?period=today", 1)
-        page.get_by_role("table", name="Most clicked links").get_by_role("link", name="Poster").click()
+        page.get_by_role("table", name="Most clicked links").get_by_role("link", name=f"/{code}").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Poster")
 
 

@@ -54,9 +54,9 @@ def test_shortcuts_work_again_after_a_tag_is_added(chromium: Browser, system: Sy
         rows = open_list(page, system, 2)
         rows.first.get_by_role("checkbox").check()
         page.keyboard.press("t")
-        page.keyboard.type("typed")
+        page.keyboard.type("by-keys")
         page.keyboard.press("Enter")
-        expect(rows.first).to_contain_text("typed")
+        expect(rows.first).to_contain_text("by-keys")
         expect(rows.first).to_be_focused()
         page.keyboard.press("Escape")
         expect(rows.first.get_by_role("checkbox")).not_to_be_checked()
@@ -582,7 +582,7 @@ def test_a_link_can_be_shared_if_the_browser_supports_it(chromium: Browser, syst
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}")
-        expect(page.get_by_role("button", name="Copy")).to_be_visible()
+        expect(page.get_by_role("button", name="Copy http")).to_be_visible()
         expect(page.get_by_role("button", name="Share")).to_be_hidden()  # Chromium on Linux cannot share
         page.add_init_script("navigator.share = async ({ url }) => { window.shared = url; }")
         page.reload()
