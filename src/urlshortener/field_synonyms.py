@@ -13,9 +13,7 @@ _SYNONYMS = {
     "title": "name linkname linktitle",
     "tags": "tag label labels category categories campaign campaigns group groups",
     "note": "notes comment comments description remark remarks",
-    "expires_at": "expiry expiration expirationdate expirydate expireson expiresin expirein validuntil ttl "
-    "enddate lastday",
-    "starts_at": "startdate firstday",
+    "expires_at": "expiry expiration expirationdate expirydate expireson expiresin expirein validuntil ttl",
     "enabled": "active isactive disabled archived paused",
     "items": "urls links",
     "limit": "perpage pagesize itemsperpage count size top",

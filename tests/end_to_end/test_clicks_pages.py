@@ -192,6 +192,7 @@ def test_the_link_to_a_view_can_be_copied(chromium: Browser, system: System) -> 
         page.get_by_role("link", name="Clicks", exact=True).click()
         page.get_by_role("link", name="7 days").click()
         page.wait_for_url("**/ui/clicks?period=7d")
+        page.get_by_text("Share this view").click()
         page.get_by_role("button", name="Copy the link to this view").click()
         expect(page.get_by_role("button", name="Copied")).to_be_visible()
         assert page.evaluate("navigator.clipboard.readText()") == page.url

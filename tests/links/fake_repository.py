@@ -4,13 +4,14 @@ import asyncio
 import dataclasses
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
+from typing import Any
 from uuid import uuid4
 
 from urlshortener.database.base import ChangeListener
 from urlshortener.errors import CodeTaken, InvalidRequest
 from urlshortener.links.bulk_change import BulkChange, TagCount
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
-from urlshortener.links.link import PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
+from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.tags import TagSummary
@@ -121,7 +122,7 @@ class FakeLinkRepository:
         await self._called("change", [code])
         link = self.primary.get(code)
         if link is not None and not link.is_deleted:
-            values = {name: value for name in Change.__slots__ if (value := getattr(change, name)) is not UNCHANGED}
+            values = _values_of(change)
             link = self.primary[code] = dataclasses.replace(link, **values, updated_at=now, version=link.version + 1)
         await self._answered("change")
         return link
@@ -147,11 +148,15 @@ class FakeLinkRepository:
     async def find_purged(self, since: datetime) -> Sequence[str]:
         raise NotImplementedError
 
-    async def restore(self, code: str, now: datetime, *, space: str = "", by: str = "") -> Link | None:
+    async def restore(
+        self, code: str, now: datetime, change: Change = NO_CHANGE, *, space: str = "", by: str = ""
+    ) -> Link | None:
         await self._called("restore", [code])
         link = self.primary.get(code)
         if link is not None and link.is_deleted:
-            link = dataclasses.replace(link, deleted_at=None, updated_at=now, version=link.version + 1)
+            link = dataclasses.replace(
+                link, **_values_of(change), deleted_at=None, updated_at=now, version=link.version + 1
+            )
             self.primary[code] = link
         await self._answered("restore")
         return link
@@ -294,3 +299,7 @@ async def until(condition: Callable[[], bool], within_seconds: float = 2.0) -> N
     async with asyncio.timeout(within_seconds):
         while not condition():
             await asyncio.sleep(0.001)
+
+
+def _values_of(change: Change) -> dict[str, Any]:
+    return {name: value for name in Change.__slots__ if (value := getattr(change, name)) is not UNCHANGED}

@@ -395,6 +395,14 @@ async def test_a_deleted_link_can_be_restored(store: SqlLinkRepository) -> None:
     assert await store.restore("dog", later(3)) is None
 
 
+async def test_a_link_can_be_changed_while_it_is_restored(store: SqlLinkRepository) -> None:
+    made = await add(store, draft())
+    await store.delete("cat", later())
+    restored = await store.restore("cat", later(2), Change(target="https://other.example/"))
+    assert restored == replace(made, target="https://other.example/", updated_at=later(2), version=3)
+    assert await store.restore("cat", later(3), Change(title="Too late")) == restored
+
+
 async def test_everything_about_a_purged_link_is_erased_except_its_code(
     store: SqlLinkRepository, connections: Database
 ) -> None:

@@ -18,6 +18,7 @@ from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.tags import MAX_TAGS
 from urlshortener.principal import ADMIN, Principal, Role
 
 INTRUDER = Principal("key ci", Role.EDITOR)
@@ -70,7 +71,7 @@ async def test_deleted_and_disabled_links_can_be_brought_back(browser: httpx.Asy
     page = await browser.get("/ui/activity?name=admin")
     await press(browser, page, "Restore dog")
     text = text_of(await press(browser, page, "Undo this change to cat"))
-    assert "has been restored since then" in text and "This change is no longer in effect." in text
+    assert "has been restored since then" in text and "This change has been undone." in text
     assert sorted(await found(browser, state="active")) == ["cat", "dog"]
 
 
@@ -84,7 +85,7 @@ async def test_undoing_a_change_restores_its_fields_unless_they_were_changed_aga
     await save(browser, "cat", title="Corrected")
     page = await browser.get("/ui/activity?name=ci")
     for _ in range(2):  # the second time, nothing is left to undo
-        assert "This change is no longer in effect." in text_of(await press(browser, page, "Undo this change to cat"))
+        assert "The link was changed again later." in text_of(await press(browser, page, "Undo this change to cat"))
         after = await links.service.get(ADMIN, "cat")
         assert after == replace(before, title="Corrected", version=4, updated_at=after.updated_at)
 
@@ -106,7 +107,7 @@ async def test_undo_never_restores_a_url_that_the_same_name_has_set(
         )
         assert getattr(await links.service.get(ADMIN, "cat"), field) == url
     assert (await links.service.get(ADMIN, "cat")).title == "https://example.com/good"
-    assert text_of(page).count("This change is no longer in effect.") == 2
+    assert text_of(page).count("This change has been undone.") == 1
 
 
 async def test_undo_keeps_tags_that_were_added_later(browser: httpx.AsyncClient, links: Links) -> None:
@@ -130,7 +131,7 @@ async def test_a_date_that_cannot_be_restored_does_not_prevent_the_rest(
         await links.service.update(ADMIN, "cat", Change(expires_at=clock.at + timedelta(hours=1)), NO_HOSTS)
     page = await press(browser, await browser.get("/ui/activity?name=ci"), "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
-    assert "A part of this change cannot be undone here." in page.text and "no longer in effect" not in page.text
+    assert "Part of this change must be undone manually." in page.text and "has been undone" not in page.text
 
 
 async def test_a_deleted_link_can_be_restored_with_its_earlier_target(browser: httpx.AsyncClient, links: Links) -> None:
@@ -139,9 +140,54 @@ async def test_a_deleted_link_can_be_restored_with_its_earlier_target(browser: h
         await links.service.update(INTRUDER, "cat", Change(f"https://evil.example/{number}"), NO_HOSTS)
     await links.service.delete(INTRUDER, "cat")
     page = await browser.get("/ui/activity?name=ci")
-    assert "key ci also changed the target of this link." in text_of(page)
-    await press(browser, page, "Restore it with the earlier target https://example.com/")
+    assert "key ci also changed where this link leads." in text_of(page)
+    await press(browser, page, "Restore with the earlier target https://example.com/")
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.target, link.version) == ("https://example.com/", 5), "the link is restored and changed in one step"
+
+
+async def test_a_deleted_link_can_be_restored_without_a_new_target_after_its_end(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await links.service.update(INTRUDER, "cat", Change(expired_url="https://evil.example/"), NO_HOSTS)
+    await links.service.delete(INTRUDER, "cat")
+    page = await browser.get("/ui/activity?name=ci")
+    assert "Target after the end: https://evil.example/" in text_of(page)
+    await press(browser, page, "Restore and undo that change")
+    assert (await links.service.get(ADMIN, "cat")).expired_url is None
+
+
+async def test_a_link_is_not_restored_if_it_has_changed_since_the_page_was_shown(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await links.service.delete(INTRUDER, "cat")
+    page = await browser.get("/ui/activity?name=ci")
+    assert "Target: https://example.com/" in text_of(page) and "The key has been revoked." in page.text
+    await links.service.restore(INTRUDER, "cat", Change("https://evil.example/"))
+    await links.service.delete(INTRUDER, "cat")
+    assert "The link has changed meanwhile." in (await press(browser, page, "Restore cat")).text
+    assert await found(browser) == []
+
+
+async def test_undo_keeps_a_target_that_somebody_else_has_set_in_between(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    for principal, host in ((INTRUDER, "evil"), (ADMIN, "corrected"), (INTRUDER, "worse")):
+        await links.service.update(principal, "cat", Change(f"https://{host}.example/"), NO_HOSTS)
+    await press(browser, await browser.get("/ui/activity?name=ci"), "Undo this change to cat")  # the only button
+    assert (await links.service.get(ADMIN, "cat")).target == "https://corrected.example/"
+
+
+async def test_too_many_tags_do_not_prevent_restoring_the_target(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat", tags="pets")
+    await links.service.update(INTRUDER, "cat", Change("https://evil.example/", tags=()), NO_HOSTS)
+    await links.service.update(ADMIN, "cat", Change(tags=tuple(map(str, range(MAX_TAGS)))), NO_HOSTS)
+    page = await press(browser, await browser.get("/ui/activity?name=ci"), "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
+    assert "must be undone manually" in page.text
 
 
 async def test_each_key_leads_to_its_activity(
@@ -185,7 +231,7 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
     repaired = text_of(await browser.get("/ui/activity?name=admin"))
-    assert "Now leads to https://example.com/" in repaired and repaired.count("Review and restore") == 1
+    assert "This change has been undone." in repaired and repaired.count("Review and restore") == 1
 
 
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
@@ -198,7 +244,7 @@ async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
         await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
     first = await browser.get("/ui/activity?name=ci")
     assert "Undo this change" not in first.text
-    assert text_of(first).count("The old target may also have been set by key ci.") == 15
+    assert text_of(first).count("key ci also set the old target.") == 15
     second = await browser.get(follow(first, "Earlier changes"))
     repaired = await press(browser, second, "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/good"

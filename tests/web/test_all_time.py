@@ -54,7 +54,7 @@ async def test_it_has_a_graph_and_breakdowns(
 
 async def test_it_leads_to_the_days_that_have_not_been_merged(browser: httpx.AsyncClient) -> None:
     page = await browser.get(ALL_TIME)
-    assert "tags have no daily numbers before Sep 1, 2026." in text_of(page)
+    assert "daily counts for tags start on Sep 1, 2026." in text_of(page)
     days = await browser.get(follow(page, "Show daily clicks from this date"))
     assert "2026-09-05,3" in (await browser.get(follow(days, "Clicks by day"))).text
 

@@ -150,13 +150,6 @@ async def test_a_link_leads_to_the_links_of_other_channels(browser: httpx.AsyncC
     assert {*await found(browser, **url.params)} == {"poster", "flyer"}
 
 
-async def test_the_form_for_a_similar_link_shows_the_field_for_its_code(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    opened = re.compile(r"<details open>\s*<summary>Choose the short link")
-    assert opened.search((await browser.get("/ui?like=cat")).text)
-    assert not opened.search((await browser.get("/ui")).text)
-
-
 async def test_a_similar_link_keeps_the_title_unless_it_names_the_source(browser: httpx.AsyncClient) -> None:
     for code, title in (("cat", "Spring radios"), ("dog", "Spring (Radio)")):
         await shorten(browser, "https://example.com/?utm_source=radio", code=code, title=title)

@@ -44,7 +44,7 @@ def hidden_fields(page: httpx.Response) -> dict[str, str]:
         ({"action": "remove_tag", "tag": "sale"}, "", {"tag": "sale"}, {"cat0", "cat2", "cat3", "cat4"}),
         ({"action": "disable"}, "Disabled 2 links.", {"state": "disabled"}, {"dog", "cat1"}),
         ({"action": "set_end", "end": "2026-12-24", "zone": "UTC"}, "Changed the last day of 2 links.", {}, None),
-        ({"action": "delete"}, "Deleted 2 links Undo", {}, {"cat0", "cat2", "cat3", "cat4"}),
+        ({"action": "delete"}, "Deleted cat1, dog Undo", {}, {"cat0", "cat2", "cat3", "cat4"}),
     ],
 )
 async def test_selected_links_are_changed_together(

@@ -26,6 +26,11 @@ class Breakdown:
     bots: int  # clicks by bots, which are not in `clicks`
     incomplete_days: Sequence[date]  # days whose breakdown lacks some clicks; a month is listed as its first day
 
+    @property
+    def filled_dimensions(self) -> Sequence[str]:
+        """The dimensions that have any clicks."""
+        return [dimension for dimension, clicks in self.clicks.items() if clicks or self.other[dimension]]
+
 
 async def break_down(records: Sequence[tuple[int, DayRecord]], period: Period) -> Breakdown:
     """Return the breakdown of the (day, record) pairs of a period."""

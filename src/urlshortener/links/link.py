@@ -154,3 +154,6 @@ class Change:
     expired_url: str | Unchanged | None = UNCHANGED
     forward_query: str | Unchanged = UNCHANGED
     forward_path: bool | Unchanged = UNCHANGED
+
+
+NO_CHANGE = Change()

@@ -9,7 +9,7 @@ from urlshortener.database.base import ChangeListener
 from urlshortener.errors import InvalidRequest
 from urlshortener.links.bulk_change import BulkChange, TagCount
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
-from urlshortener.links.link import Change, ClickTotal, Draft, Link
+from urlshortener.links.link import NO_CHANGE, Change, ClickTotal, Draft, Link
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.tags import TagSummary
 
@@ -97,10 +97,12 @@ class LinkRepository(Protocol):
         """Return the codes of the links that were purged at this time or later."""
         ...
 
-    async def restore(self, code: str, now: datetime, *, space: str = "", by: str = "") -> Link | None:
-        """Restore a deleted link and notify every listener.
+    async def restore(
+        self, code: str, now: datetime, change: Change = NO_CHANGE, *, space: str = "", by: str = ""
+    ) -> Link | None:
+        """Restore a deleted link, apply a change to it in the same transaction, and notify every listener.
 
-        Return the link, even if it was not deleted, or None if it never existed or was purged.
+        A link that is not deleted is returned unchanged. Return None if it never existed or was purged.
         """
         ...
 

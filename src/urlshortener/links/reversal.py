@@ -6,10 +6,12 @@ The change may come from a misused account. So an old URL is restored only if so
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
 from datetime import datetime
+from itertools import takewhile
 from typing import Any
 
 from urlshortener.links.history import LinkChange, LinkHistory
-from urlshortener.links.link import Change, Link
+from urlshortener.links.link import NO_CHANGE, Change, Link
+from urlshortener.links.tags import MAX_TAGS
 
 URL_FIELDS = frozenset({"target", "expired_url"})
 
@@ -19,51 +21,65 @@ _DATES = ("starts_at", "expires_at")
 
 @dataclass(frozen=True, slots=True)
 class Reversal:
-    """What is left to undo of a change."""
+    """A plan for undoing a change."""
 
     change: Change  # restores the old values, as far as that is safe and possible
-    remaining: frozenset[str]  # the fields that `change` does not restore, although they should be
+    manual_fields: frozenset[str]  # should be restored too, but need a decision
+    is_undone: bool  # whether every field has its old value already
 
     @property
     def is_possible(self) -> bool:
-        return self.change != Change()
+        return self.change != NO_CHANGE
 
 
 def plan_reversal(change: LinkChange, link: Link, history: LinkHistory | None, now: datetime) -> Reversal:
-    """Return how to undo a change of a link that is not deleted. Later changes by others are kept.
+    """Return how to undo a change of a link that is not deleted.
 
-    `history` has the latest changes of the link. It may be None if the change has none of URL_FIELDS.
+    A field that somebody else has set to another value since then keeps it. `history` has the latest changes of the
+    link. It may be None if the change has none of URL_FIELDS.
     """
-    values = {}
-    for name in _FIELDS.intersection(change.fields):
-        value = _value_without(change, name, link, history)
-        if value != getattr(link, name):
-            values[name] = value
-    unsafe = {name for name in URL_FIELDS if values.get(name) and not _is_old_url_trusted(change, name, history)}
-    remaining = frozenset(unsafe.union(_invalid_dates(values, link, now)))
-    return Reversal(Change(**{name: value for name, value in values.items() if name not in remaining}), remaining)
+    old = {name: _old_value(change, name, link) for name in _FIELDS.intersection(change.fields)}
+    different = {name: value for name, value in old.items() if value != getattr(link, name)}
+    values = {name: value for name, value in different.items() if _is_in_effect(change, name, link, history)}
+    manual = {name for name in URL_FIELDS if values.get(name) and not _is_old_url_trusted(change, name, history)}
+    manual.update(_invalid_dates(values, link, now), ["tags"] if len(values.get("tags", ())) > MAX_TAGS else [])
+    possible = {name: value for name, value in values.items() if name not in manual}
+    return Reversal(Change(**possible), frozenset(manual), is_undone=not different)
 
 
-def find_retargeting(history: LinkHistory, name: str) -> LinkChange | None:
-    """If `name` has set the current target, return their change that replaced the last target of somebody else."""
-    for change in _changes_of(history, "target"):
-        if change.changed_by != name:
-            break
-        if _is_old_url_trusted(change, "target", history):
-            return change
-    return None
+def find_earlier_urls(history: LinkHistory, author: str) -> dict[str, Any]:
+    """For each of URL_FIELDS that `author` has set last, return the last value that somebody else had set."""
+    urls = {}
+    for name in URL_FIELDS:
+        for change in takewhile(lambda each: each.changed_by == author, _changes_of(history, name)):
+            old = change.fields[name][0]
+            if old is None or _is_old_url_trusted(change, name, history):
+                urls[name] = old
+                break
+    return urls
 
 
-def _value_without(change: LinkChange, name: str, link: Link, history: LinkHistory | None) -> Any:
-    """Return the value that a field should have after the change is undone."""
-    (old, new), current = change.fields[name], getattr(link, name)
+def _old_value(change: LinkChange, name: str, link: Link) -> Any:
+    """Return the value of a field without the change. Tags that were added or removed later stay as they are."""
+    old, new = change.fields[name]
     if name == "tags":
-        return tuple(sorted(set(current) - (set(new) - set(old)) | (set(old) - set(new))))
-    if name in _DATES:
-        old, new = (value and datetime.fromisoformat(value) for value in (old, new))
-    latest = _changes_of(history, name)[:1] if history and name in URL_FIELDS else ()
-    is_set_by_same = any(each.changed_by == change.changed_by for each in latest)
-    return old if current == new or is_set_by_same else current
+        return tuple(sorted(set(link.tags) - (set(new) - set(old)) | (set(old) - set(new))))
+    return _parse(name, old)
+
+
+def _is_in_effect(change: LinkChange, name: str, link: Link, history: LinkHistory | None) -> bool:
+    """Whether a field still has the value of the change, or is a URL that only its author has changed since then."""
+    if name == "tags" or getattr(link, name) == _parse(name, change.fields[name][1]):
+        return True
+    if history is None or name not in URL_FIELDS:
+        return False
+    return {each.changed_by for each in _changes_of(history, name) if each.version > change.version} == {
+        change.changed_by
+    }
+
+
+def _parse(name: str, value: Any) -> Any:
+    return datetime.fromisoformat(value) if value and name in _DATES else value
 
 
 def _is_old_url_trusted(change: LinkChange, name: str, history: LinkHistory | None) -> bool:

@@ -22,7 +22,7 @@ from urlshortener.links import codes
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks, TagCount
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
-from urlshortener.links.link import Change, ClickTotal, Draft, Link, Unchanged
+from urlshortener.links.link import NO_CHANGE, Change, ClickTotal, Draft, Link, Unchanged
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.resolver import PAGE_SECONDS, LinkResolver, timeout_as_unavailable
@@ -46,6 +46,8 @@ MAX_LISTED_TAGS = 1_000
 MAX_CREATED_TAGS = 1_000  # in each space; concurrent requests may exceed it slightly
 _LINKS_IN_A_STEP = 100  # validating them takes a few milliseconds
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
+
+_NO_HOSTS = OwnHosts((), ())
 
 
 class LinkService:
@@ -166,7 +168,7 @@ class LinkService:
         """
         principal.require(Role.EDITOR)
         now = self._now()
-        if change == Change():
+        if change == NO_CHANGE:
             raise InvalidBody(Message("The body must contain at least one field."))
         change = self._validator.check_change(change, own_hosts, now)
         await self._check_new_order(principal, code, change)
@@ -195,12 +197,18 @@ class LinkService:
         if not is_link_key(code) or not await self._writer.purge(code, self._now(), space=principal.space):
             raise _not_found()
 
-    async def restore(self, principal: Principal, code: str) -> Link:
-        """Restore a deleted link. Return the link, even if it was not deleted. Raises NotFound."""
+    async def restore(
+        self, principal: Principal, code: str, change: Change = NO_CHANGE, own_hosts: OwnHosts = _NO_HOSTS
+    ) -> Link:
+        """Restore a deleted link. Its old URLs never become reachable if `change` replaces them.
+
+        A link that is not deleted is returned unchanged. Raises the same errors as `update`.
+        """
         principal.require(Role.EDITOR)
-        link = None
+        now, link = self._now(), None
+        change = self._validator.check_change(change, own_hosts, now)
         if is_link_key(code):
-            link = await self._writer.restore(code, self._now(), space=principal.space, by=principal.name)
+            link = await self._writer.restore(code, now, change, space=principal.space, by=principal.name)
         if link is None:
             raise _not_found()
         return link

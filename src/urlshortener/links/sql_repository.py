@@ -27,7 +27,7 @@ from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
 from urlshortener.links.bulk_change import BulkChange, TagCount
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
-from urlshortener.links.link import PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
+from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.sql_changes import lock_links, tag_counts_statement, write_links
@@ -218,13 +218,7 @@ class SqlLinkRepository:
         return {row[0] for row in await self._database.read(partial(fetch_all, statement=statement))}
 
     async def change(self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "") -> Link | None:
-        values = {
-            field.name: value
-            for field in dataclasses.fields(change)
-            if (value := getattr(change, field.name)) is not UNCHANGED
-        }
-        if "target" in values and not is_safe_location(values["target"]):
-            raise InvalidUrl(Message("This is not a valid URL."))
+        values = _values_of(change)
         return next(iter(_safe(await self._change(code, values, now, by, _is_live_in(space)))), None)
 
     async def delete(self, code: str, now: datetime, *, space: str = "", by: str = "") -> bool:
@@ -254,8 +248,11 @@ class SqlLinkRepository:
         statement = select(purged_links.c.code).where(purged_links.c.purged_at >= since)
         return [row[0] for row in await self._database.read(partial(fetch_all, statement=statement))]
 
-    async def restore(self, code: str, now: datetime, *, space: str = "", by: str = "") -> Link | None:
-        restored = await self._change(code, {"deleted_at": None}, now, by, and_(IS_RESTORABLE, links.c.space == space))
+    async def restore(
+        self, code: str, now: datetime, change: Change = NO_CHANGE, *, space: str = "", by: str = ""
+    ) -> Link | None:
+        values = {**_values_of(change), "deleted_at": None}
+        restored = await self._change(code, values, now, by, and_(IS_RESTORABLE, links.c.space == space))
         link = next(iter(_safe(restored)), None) or (await self.find_many([code])).get(code)
         is_found = link is not None and (link.code, link.space) == (code, space) and not link.is_deleted
         return link if is_found else None
@@ -461,6 +458,18 @@ def _by_code(codes: Iterable[str], found: Sequence[Link]) -> dict[str, Link]:
 def _has_key(first: str, last: str, space: str) -> ColumnElement[bool]:
     keys = idempotency_keys.c
     return and_(keys.owner == space, keys.key >= first, keys.key <= last)
+
+
+def _values_of(change: Change) -> dict[str, Any]:
+    """Return the new values by column. Raises InvalidUrl."""
+    values = {
+        field.name: value
+        for field in dataclasses.fields(change)
+        if (value := getattr(change, field.name)) is not UNCHANGED
+    }
+    if "target" in values and not is_safe_location(values["target"]):
+        raise InvalidUrl(Message("This is not a valid URL."))
+    return values
 
 
 def _is_live_in(space: str) -> ColumnElement[bool]:

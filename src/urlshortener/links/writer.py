@@ -14,7 +14,7 @@ from urlshortener.errors import Incomplete, InvalidRequest, OutcomeUnknown, Stor
 from urlshortener.links.batching import Batcher, DeadlineQueue, PendingItem
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks
 from urlshortener.links.cache import LinkCache, PendingRead
-from urlshortener.links.link import Change, Draft, Link
+from urlshortener.links.link import NO_CHANGE, Change, Draft, Link
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.selection import LinkFilter, PageCursor
 from urlshortener.messages import Message
@@ -105,10 +105,12 @@ class LinkWriter:
 
         return await self._write(attempt, settles=True)
 
-    async def restore(self, code: str, now: datetime, *, space: str = "", by: str = "") -> Link | None:
+    async def restore(
+        self, code: str, now: datetime, change: Change = NO_CHANGE, *, space: str = "", by: str = ""
+    ) -> Link | None:
         async def attempt() -> Link | None:
             with self._cache.reading() as reading:
-                link = await self._store.restore(code, now, space=space, by=by)
+                link = await self._store.restore(code, now, change, space=space, by=by)
                 if link is not None:
                     self._cache.put_changed(link, reading)
             return link

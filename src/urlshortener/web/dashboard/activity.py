@@ -12,12 +12,15 @@ from starlette.responses import Response
 
 from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKeys
 from urlshortener.accounts.people import People
-from urlshortener.errors import NotFound
+from urlshortener.errors import InvalidRequest, NotFound
 from urlshortener.link_key import is_link_key
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
-from urlshortener.links.reversal import URL_FIELDS, find_retargeting, plan_reversal
-from urlshortener.links.selection import LinkFilter
+from urlshortener.links.link import Change, Link
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.reversal import URL_FIELDS, find_earlier_urls, plan_reversal
+from urlshortener.links.selection import DELETED, LinkFilter
 from urlshortener.links.service import LinkService
+from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.change_descriptions import describe, find_change
@@ -74,7 +77,9 @@ class ActivityPage:
             links=await find_links(self._links, principal, [entry.code for entry in entries]),
             histories=await self._find_histories(principal, entries),
             plan_reversal=partial(plan_reversal, now=self._now()),
-            find_retargeting=find_retargeting,
+            find_earlier_urls=find_earlier_urls,
+            deleted=await self._find_deleted(principal, entries),
+            is_key=name.startswith(KEY_NAME_PREFIX),
             is_first_page=before is None,
             next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,
             describe=describe,
@@ -82,19 +87,37 @@ class ActivityPage:
         )
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Restore a deleted link, undo one of its changes, or both. Then show the same page again."""
-        form = await read_form(request)
+        """Restore a deleted link or undo a change, and show the same page again."""
+        form, own_hosts = await read_form(request), self._public_url.own_hosts(request.scope)
         if "restore" in form:
-            link = await self._links.restore(principal, form["restore"])
+            await self._restore(principal, form, own_hosts)
         else:
-            link = await self._links.get(principal, form.get("undo", ""))
+            await self._undo(principal, form, own_hosts)
+        return redirect(_page_url(request))
+
+    async def _restore(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
+        """Restore the version of a link that the page has shown. With `author`, also undo their changes of its URLs."""
+        code = form["restore"]
+        history = await self._links.history(principal, code, _MAX_SEARCHED_CHANGES)
+        if [str(change.version) for change in history.changes[:1]] != [form.get("version")]:
+            raise InvalidRequest(Message("The link has changed meanwhile. Reload the page."))
+        urls = find_earlier_urls(history, form["author"]) if "author" in form else {}
+        await self._links.restore(principal, code, Change(**urls), own_hosts)
+
+    async def _undo(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
+        link = await self._links.get(principal, form.get("undo", ""))
         if change := await find_change(self._links, principal, link.code, form.get("version", "")):
             history = await self._links.history(principal, link.code, _MAX_SEARCHED_CHANGES)
             reversal = plan_reversal(change, link, history, self._now())
             if reversal.is_possible:
-                own_hosts = self._public_url.own_hosts(request.scope)
                 await self._links.update(principal, link.code, reversal.change, own_hosts)
-        return redirect(_page_url(request))
+
+    async def _find_deleted(self, principal: Principal, entries: Sequence[ActivityEntry]) -> Mapping[str, Link]:
+        codes = tuple({entry.code for entry in entries if entry.is_link_deleted})
+        if not codes:
+            return {}
+        page = await self._links.list(principal, len(codes), selection=LinkFilter(codes=codes, state=DELETED))
+        return {link.code: link for link in page.links}
 
     async def _find_histories(
         self, principal: Principal, entries: Sequence[ActivityEntry]

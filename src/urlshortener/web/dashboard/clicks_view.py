@@ -99,7 +99,7 @@ class View:
         """Return the day on which the period begins, if it is known."""
         if self.dates:
             return self.dates[0]
-        return days_of(self.period, today)[0] if self.period in PERIODS else None
+        return days_of(self.period, today)[0] if self.period in PERIODS else self.all_time_start
 
     @property
     def period_parameters(self) -> dict[str, object]:

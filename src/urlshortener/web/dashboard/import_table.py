@@ -22,7 +22,7 @@ from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import TableRow, read_table
 from urlshortener.transfer.spreadsheet import format_rows, match_columns, read_links, redundant_columns, unknown_columns
 from urlshortener.web.dashboard.link_form import with_scheme
-from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
+from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters, parameters_of
 from urlshortener.web.translation import translate
 
 MAX_ROWS = 100_000
@@ -85,11 +85,11 @@ class LinkTable:
             raise InvalidBody(Message("There are no rows below the names of the columns."))
         if len(rows) > MAX_ROWS:
             raise InvalidBody(Message("The table has more than %(max)s links. %(advice)s", max=MAX_ROWS, advice=ADVICE))
-        names = _with_url(_with_english_names(table.names), rows)
+        names = _with_url(_with_field_names(table.names), rows)
         unknown = {*unknown_columns(names), *redundant_columns(names)}
         fields = match_columns(["" if name in unknown else name for name in names])
         parameters = _parameter_columns(names, rows)
-        values = [_values(fields, list(map(parameters.get, names)), row) for row in rows]
+        values = [_values(fields, names, parameters, row) for row in rows]
         columns = [name for name in COLUMNS if name in _ALWAYS_SHOWN or any(each.get(name) for each in values)]
         cells = [[each.get(name, "") for name in columns] for each in values]
         all_columns = itertools.zip_longest(names, *(row.cells[: len(names)] for row in rows), fillvalue="")
@@ -205,34 +205,39 @@ def _parameter_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Mappin
     found = {name: known.get(name.lower()) or known.get(name.lower().replace(" ", "_")) for name in names}
     explicit = {name: parameter for name, parameter in found.items() if parameter}
     columns = dict(explicit)
+    words = [name.lower() for name in names]
     for word, parameter in _AMBIGUOUS_NAMES.items():
-        for place, name in enumerate(names):
-            if name.lower() == word and parameter not in columns.values() and _is_plausible(parameter, place, rows):
-                columns[name] = parameter
+        if word in words and parameter not in columns.values() and not _has_urls(rows, words.index(word)):
+            columns[names[words.index(word)]] = parameter
     return columns if len(columns) > 1 else explicit
 
 
-def _is_plausible(parameter: str, place: int, rows: Sequence[TableRow]) -> bool:
-    """Whether a column could be this parameter: it has no paths or URLs, and no URL has the parameter already."""
-    has_paths = any("/" in cell for row in rows for cell in row.cells[place : place + 1])
-    return not has_paths and not any(f"{parameter}=" in cell for row in rows for cell in row.cells)
+def _has_urls(rows: Sequence[TableRow], place: int) -> bool:
+    """Whether a column has paths or URLs, like the column `Source` in a table of redirects."""
+    return any(cell.startswith("/") or "://" in cell for row in rows for cell in row.cells[place : place + 1])
 
 
-def _values(fields: Sequence[str | None], parameters: Sequence[str | None], row: TableRow) -> Mapping[str | None, str]:
-    """Return the cells of a row by their field. The cells of campaign parameters are added to the URL."""
+def _values(
+    fields: Sequence[str | None], names: Sequence[str], parameters: Mapping[str, str], row: TableRow
+) -> Mapping[str | None, str]:
+    """Return the cells of a row by their field. `parameters` has the columns whose cells are added to the URL."""
     values = dict(zip(fields, row.cells, strict=False))
-    campaign = {name: cell for name, cell in zip(parameters, row.cells, strict=False) if name}
-    values["url"] = add_parameters(values.get("url", ""), campaign)
+    url, campaign = values.get("url", ""), {}
+    for name, cell in zip(names, row.cells, strict=False):
+        # A column with an ambiguous name does not replace a parameter of the URL.
+        if name in parameters and not (name.lower() in _AMBIGUOUS_NAMES and parameters[name] in parameters_of(url)):
+            campaign[parameters[name]] = cell
+    values["url"] = add_parameters(url, campaign)
     return values
 
 
-def _with_english_names(names: Sequence[str]) -> Sequence[str]:
-    """Replace translated names of the main columns with the English ones, unless the table has that column already."""
+def _with_field_names(names: Sequence[str]) -> Sequence[str]:
+    """Replace the labels that the page uses with the names of their fields, unless the table has them already."""
     unknown = unknown_columns(names)
-    missing = [column for column in (*_ALWAYS_SHOWN, "note") if not any(find(name, [column]) for name in names)]
+    missing = [column for column in COLUMNS if not any(find(name, [column]) for name in names)]
     labels = {**COLUMNS, "code": Message("Code")}  # spreadsheets use this name, not the longer label
     by_label = {translate(labels[column]).lower(): column for column in missing}
-    return [by_label.pop(name.lower(), name) if name in unknown else name for name in names]
+    return [by_label.pop(name.lower().removesuffix(" date"), name) if name in unknown else name for name in names]
 
 
 def _with_url(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[str]:

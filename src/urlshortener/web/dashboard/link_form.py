@@ -86,7 +86,6 @@ def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]
     title = " ".join((link.title or "").splitlines())
     end = link.expires_at if link.expires_at and link.expires_at > now else None
     return {
-        "is_similar": "yes",
         "url": url,
         "expires_at": _time_fields("expires_at", end, zone)["expires_at"],
         "title": "" if source and _has_word(title, source) else title,

@@ -12,7 +12,7 @@ from starlette.responses import Response
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound
 from urlshortener.links.history import LinkHistory
-from urlshortener.links.link import Change, Link
+from urlshortener.links.link import NO_CHANGE, Change, Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
@@ -103,7 +103,7 @@ class LinkPages:
             return redirect(_tab_url(view, _chosen_tab(request, principal)))
         try:
             change = read_changes(form, link)
-            if change != Change():
+            if change != NO_CHANGE:
                 await self._links.update(principal, link.code, change, own_hosts)
         except NotFound:
             raise

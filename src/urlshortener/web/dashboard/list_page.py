@@ -55,6 +55,7 @@ from urlshortener.web.public_url import PublicUrl
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
+_MAX_NAMED_LINKS = 3  # in a message
 _MAX_URL_LENGTH = 80  # in an error message
 
 
@@ -119,7 +120,7 @@ class ListPages:
         with suppress(Unavailable):
             if await self._links.count(principal, LinkFilter(codes=(code,), state=DELETED), 1):
                 text = Message(
-                    "The short link /%(code)s was deleted, but stays reserved. Restore it, or choose another one.",
+                    "The short link /%(code)s was deleted, but is still reserved. Restore it or choose another.",
                     code=code,
                 )
                 return InvalidRequest(text, "code")
@@ -242,4 +243,6 @@ class ListPages:
 
 
 def _deletion_message(codes: Sequence[str]) -> str:
-    return Message("Deleted %(name)s", name=codes[0] if len(codes) == 1 else count_links(len(codes)))
+    return Message(
+        "Deleted %(name)s", name=", ".join(codes) if len(codes) <= _MAX_NAMED_LINKS else count_links(len(codes))
+    )

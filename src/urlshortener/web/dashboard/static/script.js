@@ -357,8 +357,8 @@ document.addEventListener("htmx:afterSettle", (event) => {
   // A screen reader notices that htmx has replaced the page only if the focus moves.
   // With `autofocus`, it would move too early, and Orca would continue to read somewhere else.
   const first = document.querySelector("[data-read-first]");
-  const hasActed = staysInList && document.activeElement.matches("#selected:not(:has(.error)) input");
-  if (first || hasActed) document.activeElement.blur(); // htmx has returned the focus to the form
+  const didBulkAction = staysInList && document.activeElement.matches("#selected:not(:has(.error)) input");
+  if (first || didBulkAction) document.activeElement.blur(); // htmx has returned the focus to the form
   const row = staysInList ? listedLinks()[lastRow] : null;
   const start = saved ?? first ?? row ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
   const message = document.querySelector("main p[role=alert]") ?? document.querySelector("p.message, #undo:not(:focus-within) p, #saved")?.firstChild;
