@@ -186,6 +186,20 @@ def test_the_graph_shows_the_numbers_under_the_pointer(chromium: Browser, system
         expect(page.locator(".reading")).to_be_hidden()
 
 
+def test_an_update_does_not_scroll_the_page(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    click(system, code)
+    with new_page(chromium, viewport={"width": 1280, "height": 600}) as page:
+        sign_in(page, system)
+        open_clicks(page, system, f"/ui/links/{code}?period=7d", 1)
+        page.get_by_text("Share this view").click()
+        page.evaluate("scrollTo(0, 450)")  # the top of the clicks is now above the window
+        click(system, code)
+        expect(page.locator(".figures .main dd")).to_have_text("2", timeout=30_000)
+        page.evaluate("new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))")
+        assert page.evaluate("scrollY") == 450
+
+
 def test_the_link_to_a_view_can_be_copied(chromium: Browser, system: System) -> None:
     with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
         sign_in(page, system)

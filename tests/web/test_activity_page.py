@@ -20,6 +20,7 @@ from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.tags import MAX_TAGS
 from urlshortener.principal import ADMIN, Principal, Role
+from urlshortener.web.dashboard import activity
 
 INTRUDER = Principal("key ci", Role.EDITOR)
 NO_HOSTS = OwnHosts((), ())
@@ -146,9 +147,7 @@ async def test_a_deleted_link_can_be_restored_with_its_earlier_target(browser: h
     assert (link.target, link.version) == ("https://example.com/", 5), "the link is restored and changed in one step"
 
 
-async def test_a_deleted_link_can_be_restored_without_a_new_target_after_its_end(
-    browser: httpx.AsyncClient, links: Links
-) -> None:
+async def test_restoring_can_remove_an_intruders_expired_url(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await links.service.update(INTRUDER, "cat", Change(expired_url="https://evil.example/"), NO_HOSTS)
     await links.service.delete(INTRUDER, "cat")
@@ -158,6 +157,23 @@ async def test_a_deleted_link_can_be_restored_without_a_new_target_after_its_end
     assert (await links.service.get(ADMIN, "cat")).expired_url is None
 
 
+@pytest.mark.parametrize("titles", ["before", "after"])
+async def test_there_is_a_warning_if_many_changes_hide_the_earlier_target(
+    browser: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch, titles: str
+) -> None:
+    monkeypatch.setattr(activity, "_MAX_SEARCHED_CHANGES", 3)
+    await shorten(browser, "https://example.com/", code="cat")
+    changes = [
+        *(Change(title=title) for title in "abc"),
+        Change("https://evil.example/", expired_url="https://a.example/"),
+    ]
+    for change in changes if titles == "before" else reversed(changes):
+        await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
+    await links.service.delete(INTRUDER, "cat")
+    page = text_of(await browser.get("/ui/activity?name=ci"))
+    assert "key ci may have changed where this link leads." in page and "Restore and undo" not in page
+
+
 async def test_a_link_is_not_restored_if_it_has_changed_since_the_page_was_shown(
     browser: httpx.AsyncClient, links: Links
 ) -> None:
@@ -165,9 +181,9 @@ async def test_a_link_is_not_restored_if_it_has_changed_since_the_page_was_shown
     await links.service.delete(INTRUDER, "cat")
     page = await browser.get("/ui/activity?name=ci")
     assert "Target: https://example.com/" in text_of(page) and "The key has been revoked." in page.text
-    await links.service.restore(INTRUDER, "cat", Change("https://evil.example/"))
+    await links.service.restore(INTRUDER, "cat", target="https://evil.example/")
     await links.service.delete(INTRUDER, "cat")
-    assert "The link has changed meanwhile." in (await press(browser, page, "Restore cat")).text
+    assert "The link has changed since you loaded" in (await press(browser, page, "Restore cat")).text
     assert await found(browser) == []
 
 
@@ -175,7 +191,7 @@ async def test_undo_keeps_a_target_that_somebody_else_has_set_in_between(
     browser: httpx.AsyncClient, links: Links
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
-    for principal, host in ((INTRUDER, "evil"), (ADMIN, "corrected"), (INTRUDER, "worse")):
+    for principal, host in ((INTRUDER, "evil"), (ADMIN, "corrected"), (INTRUDER, "evil")):
         await links.service.update(principal, "cat", Change(f"https://{host}.example/"), NO_HOSTS)
     await press(browser, await browser.get("/ui/activity?name=ci"), "Undo this change to cat")  # the only button
     assert (await links.service.get(ADMIN, "cat")).target == "https://corrected.example/"

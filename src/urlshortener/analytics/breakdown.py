@@ -27,8 +27,7 @@ class Breakdown:
     incomplete_days: Sequence[date]  # days whose breakdown lacks some clicks; a month is listed as its first day
 
     @property
-    def filled_dimensions(self) -> Sequence[str]:
-        """The dimensions that have any clicks."""
+    def dimensions_with_clicks(self) -> Sequence[str]:
         return [dimension for dimension, clicks in self.clicks.items() if clicks or self.other[dimension]]
 
 

@@ -35,28 +35,34 @@ class Reversal:
 def plan_reversal(change: LinkChange, link: Link, history: LinkHistory | None, now: datetime) -> Reversal:
     """Return how to undo a change of a link that is not deleted.
 
-    A field that somebody else has set to another value since then keeps it. `history` has the latest changes of the
-    link. It may be None if the change has none of URL_FIELDS.
+    Fields that somebody else changed later are left unchanged. `history` has the latest changes of the link.
+    It may be None if the change has none of URL_FIELDS.
     """
     old = {name: _old_value(change, name, link) for name in _FIELDS.intersection(change.fields)}
     different = {name: value for name, value in old.items() if value != getattr(link, name)}
     values = {name: value for name, value in different.items() if _is_in_effect(change, name, link, history)}
-    manual = {name for name in URL_FIELDS if values.get(name) and not _is_old_url_trusted(change, name, history)}
+    manual = {name for name in URL_FIELDS if name in values and not _is_old_url_trusted(change, name, history)}
     manual.update(_invalid_dates(values, link, now), ["tags"] if len(values.get("tags", ())) > MAX_TAGS else [])
     possible = {name: value for name, value in values.items() if name not in manual}
     return Reversal(Change(**possible), frozenset(manual), is_undone=not different)
 
 
-def find_earlier_urls(history: LinkHistory, author: str) -> dict[str, Any]:
-    """For each of URL_FIELDS that `author` has set last, return the last value that somebody else had set."""
+def find_earlier_urls(link: Link, history: LinkHistory, author: str) -> dict[str, Any] | None:
+    """Return the URLs from before the latest changes by `author`, by field. Unchanged fields are left out.
+
+    Return None if `author` may have changed a URL, and no earlier URL of somebody else is known.
+    """
     urls = {}
     for name in URL_FIELDS:
-        for change in takewhile(lambda each: each.changed_by == author, _changes_of(history, name)):
-            old = change.fields[name][0]
-            if old is None or _is_old_url_trusted(change, name, history):
-                urls[name] = old
-                break
-    return urls
+        changes = _changes_of(history, name)
+        latest = list(takewhile(lambda each: each.changed_by == author, changes))
+        trusted = next((change for change in latest if _is_old_url_trusted(change, name, history)), None)
+        is_unknown = not changes and history.next is not None
+        if trusted:
+            urls[name] = trusted.fields[name][0]
+        elif getattr(link, name) and (latest or is_unknown):
+            return None
+    return {name: url for name, url in urls.items() if url != getattr(link, name)}
 
 
 def _old_value(change: LinkChange, name: str, link: Link) -> Any:
@@ -69,13 +75,10 @@ def _old_value(change: LinkChange, name: str, link: Link) -> Any:
 
 def _is_in_effect(change: LinkChange, name: str, link: Link, history: LinkHistory | None) -> bool:
     """Whether a field still has the value of the change, or is a URL that only its author has changed since then."""
-    if name == "tags" or getattr(link, name) == _parse(name, change.fields[name][1]):
-        return True
-    if history is None or name not in URL_FIELDS:
-        return False
-    return {each.changed_by for each in _changes_of(history, name) if each.version > change.version} == {
-        change.changed_by
-    }
+    if history is not None and name in URL_FIELDS:
+        later = (each for each in _changes_of(history, name) if each.version > change.version)
+        return all(each.changed_by == change.changed_by for each in later)
+    return name == "tags" or bool(getattr(link, name) == _parse(name, change.fields[name][1]))
 
 
 def _parse(name: str, value: Any) -> Any:
@@ -83,7 +86,9 @@ def _parse(name: str, value: Any) -> Any:
 
 
 def _is_old_url_trusted(change: LinkChange, name: str, history: LinkHistory | None) -> bool:
-    """Whether somebody else is known to have set the URL that a change has replaced."""
+    """Whether a change has replaced no URL, or one that somebody else is known to have set."""
+    if change.fields[name][0] is None:
+        return True
     if history is None:
         return False
     for earlier in _changes_of(history, name):

@@ -22,7 +22,7 @@ from urlshortener.links import codes
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks, TagCount
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
-from urlshortener.links.link import NO_CHANGE, Change, ClickTotal, Draft, Link, Unchanged
+from urlshortener.links.link import NO_CHANGE, UNCHANGED, Change, ClickTotal, Draft, Link, Unchanged
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.resolver import PAGE_SECONDS, LinkResolver, timeout_as_unavailable
@@ -198,15 +198,21 @@ class LinkService:
             raise _not_found()
 
     async def restore(
-        self, principal: Principal, code: str, change: Change = NO_CHANGE, own_hosts: OwnHosts = _NO_HOSTS
+        self,
+        principal: Principal,
+        code: str,
+        *,
+        target: str | Unchanged = UNCHANGED,
+        expired_url: str | Unchanged | None = UNCHANGED,
+        own_hosts: OwnHosts = _NO_HOSTS,
     ) -> Link:
-        """Restore a deleted link. Its old URLs never become reachable if `change` replaces them.
+        """Restore a deleted link. If URLs are given, they are set in the same transaction.
 
-        A link that is not deleted is returned unchanged. Raises the same errors as `update`.
+        A link that is not deleted is returned unchanged. Raises NotFound or InvalidUrl.
         """
         principal.require(Role.EDITOR)
         now, link = self._now(), None
-        change = self._validator.check_change(change, own_hosts, now)
+        change = self._validator.check_change(Change(target, expired_url=expired_url), own_hosts, now)
         if is_link_key(code):
             link = await self._writer.restore(code, now, change, space=principal.space, by=principal.name)
         if link is None:

@@ -15,7 +15,7 @@ from urlshortener.accounts.people import People
 from urlshortener.errors import InvalidRequest, NotFound
 from urlshortener.link_key import is_link_key
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
-from urlshortener.links.link import Change, Link
+from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import URL_FIELDS, find_earlier_urls, plan_reversal
 from urlshortener.links.selection import DELETED, LinkFilter
@@ -78,7 +78,7 @@ class ActivityPage:
             histories=await self._find_histories(principal, entries),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
-            deleted=await self._find_deleted(principal, entries),
+            deleted=await self._find_deleted(principal, [entry.code for entry in entries if entry.is_link_deleted]),
             is_key=name.startswith(KEY_NAME_PREFIX),
             is_first_page=before is None,
             next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,
@@ -97,12 +97,14 @@ class ActivityPage:
 
     async def _restore(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
         """Restore the version of a link that the page has shown. With `author`, also undo their changes of its URLs."""
-        code = form["restore"]
-        history = await self._links.history(principal, code, _MAX_SEARCHED_CHANGES)
-        if [str(change.version) for change in history.changes[:1]] != [form.get("version")]:
-            raise InvalidRequest(Message("The link has changed meanwhile. Reload the page."))
-        urls = find_earlier_urls(history, form["author"]) if "author" in form else {}
-        await self._links.restore(principal, code, Change(**urls), own_hosts)
+        link = (await self._find_deleted(principal, [form["restore"]])).get(form["restore"])
+        if link is None or str(link.version) != form.get("version"):
+            raise InvalidRequest(Message("The link has changed since you loaded this page. Reload it."))
+        urls = None
+        if "author" in form:
+            history = await self._links.history(principal, link.code, _MAX_SEARCHED_CHANGES)
+            urls = find_earlier_urls(link, history, form["author"])
+        await self._links.restore(principal, link.code, **(urls or {}), own_hosts=own_hosts)
 
     async def _undo(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
         link = await self._links.get(principal, form.get("undo", ""))
@@ -112,11 +114,10 @@ class ActivityPage:
             if reversal.is_possible:
                 await self._links.update(principal, link.code, reversal.change, own_hosts)
 
-    async def _find_deleted(self, principal: Principal, entries: Sequence[ActivityEntry]) -> Mapping[str, Link]:
-        codes = tuple({entry.code for entry in entries if entry.is_link_deleted})
+    async def _find_deleted(self, principal: Principal, codes: Sequence[str]) -> Mapping[str, Link]:
         if not codes:
             return {}
-        page = await self._links.list(principal, len(codes), selection=LinkFilter(codes=codes, state=DELETED))
+        page = await self._links.list(principal, len(codes), selection=LinkFilter(codes=tuple(codes), state=DELETED))
         return {link.code: link for link in page.links}
 
     async def _find_histories(

@@ -23,7 +23,7 @@ def ticks(top: int) -> Sequence[int]:
     return range(top, -1, -top // intervals)
 
 
-def bars(counts: Sequence[int], highest: int) -> str:
+def bars(counts: Sequence[int], highest: int, gap: float = _GAP) -> str:
     """Return the `d` attribute of an SVG path that draws a bar for each count.
 
     The chart is `len(counts)` wide and HEIGHT high. A bar for the count `highest` has the full height.
@@ -34,7 +34,7 @@ def bars(counts: Sequence[int], highest: int) -> str:
     for position, count in enumerate(counts):
         if count:
             height = _height(count, highest)
-            parts.append(f"M{position + _GAP / 2:g} {HEIGHT}v-{height:g}h{1 - _GAP:g}v{height:g}z")
+            parts.append(f"M{position + gap / 2:g} {HEIGHT}v-{height:g}h{1 - gap:g}v{height:g}z")
     return "".join(parts)
 
 

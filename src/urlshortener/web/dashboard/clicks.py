@@ -115,11 +115,8 @@ class Clicks:
         complete, scale = self._complete_points, self.scale
         counts = [count for _, count in self.graph.buckets[: complete + 1]]
         if self.has_only_months:  # a line through a few months would look like a running total
-            ended = counts[:complete]
-            return {
-                "bars": chart.bars(ended, scale),
-                "bars current": chart.bars([0] * complete + counts[complete:], scale),
-            }
+            parts = {"bars": counts[:complete], "bars current": [0] * complete + counts[complete:]}
+            return {name: chart.bars(part, scale, gap=0.6) for name, part in parts.items()}
         previous = (self.graph.previous or [])[:complete]
         return {
             "area": chart.area(counts, scale),

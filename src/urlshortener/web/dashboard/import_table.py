@@ -15,7 +15,7 @@ from datetime import tzinfo
 import msgspec
 
 from urlshortener.errors import InvalidBody, InvalidRequest
-from urlshortener.field_synonyms import find
+from urlshortener.field_synonyms import find, plain_name
 from urlshortener.links.tags import split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
@@ -49,6 +49,10 @@ CHOICES = {**COLUMNS, **{name: label for name, (label, _) in PARAMETERS.items()}
 
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
 _AMBIGUOUS_NAMES = {"source": "utm_source", "channel": "utm_source", "medium": "utm_medium", "campaign": "utm_campaign"}
+_DATE_NAMES = {
+    **dict.fromkeys(("start", "startdate", "firstday"), "starts_at"),
+    **dict.fromkeys(("end", "enddate", "lastday", "lastdayexpiry"), "expires_at"),
+}
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
 _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
 
@@ -207,14 +211,12 @@ def _parameter_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Mappin
     columns = dict(explicit)
     words = [name.lower() for name in names]
     for word, parameter in _AMBIGUOUS_NAMES.items():
-        if word in words and parameter not in columns.values() and not _has_urls(rows, words.index(word)):
-            columns[names[words.index(word)]] = parameter
+        if word in words and parameter not in columns.values():
+            place = words.index(word)
+            # In a table of redirects, the column `Source` has paths or URLs.
+            if word != "source" or not any("/" in cell for row in rows for cell in row.cells[place : place + 1]):
+                columns[names[place]] = parameter
     return columns if len(columns) > 1 else explicit
-
-
-def _has_urls(rows: Sequence[TableRow], place: int) -> bool:
-    """Whether a column has paths or URLs, like the column `Source` in a table of redirects."""
-    return any(cell.startswith("/") or "://" in cell for row in rows for cell in row.cells[place : place + 1])
 
 
 def _values(
@@ -232,12 +234,17 @@ def _values(
 
 
 def _with_field_names(names: Sequence[str]) -> Sequence[str]:
-    """Replace the labels that the page uses with the names of their fields, unless the table has them already."""
+    """Replace the labels of the page with the names of their fields, unless the table already has that field."""
     unknown = unknown_columns(names)
     missing = [column for column in COLUMNS if not any(find(name, [column]) for name in names)]
     labels = {**COLUMNS, "code": Message("Code")}  # spreadsheets use this name, not the longer label
     by_label = {translate(labels[column]).lower(): column for column in missing}
-    return [by_label.pop(name.lower().removesuffix(" date"), name) if name in unknown else name for name in names]
+    fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}
+    renamed: list[str] = []
+    for name in names:
+        field = fields.get(name)
+        renamed.append(field if field and field in missing and field not in renamed else name)
+    return renamed
 
 
 def _with_url(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[str]:
