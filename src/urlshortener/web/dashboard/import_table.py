@@ -225,9 +225,10 @@ def _values(
     """Return the cells of a row by their field. `parameters` has the columns whose cells are added to the URL."""
     values = dict(zip(fields, row.cells, strict=False))
     url, campaign = values.get("url", ""), {}
+    present = parameters_of(url) if parameters else {}
     for name, cell in zip(names, row.cells, strict=False):
         # A column with an ambiguous name does not replace a parameter of the URL.
-        if name in parameters and not (name.lower() in _AMBIGUOUS_NAMES and parameters[name] in parameters_of(url)):
+        if name in parameters and not (name.lower() in _AMBIGUOUS_NAMES and parameters[name] in present):
             campaign[parameters[name]] = cell
     values["url"] = add_parameters(url, campaign)
     return values
