@@ -311,5 +311,6 @@ def _tags_and_totals(count: int) -> list[str]:
         "INSERT INTO link_clicks (code, clicks, last_click_at) "
         "SELECT code, row_number() OVER (ORDER BY id), created_at FROM links WHERE code < '4'",
         "INSERT INTO link_changes (code, version, changed_at, changed_by, changes) "
-        """SELECT code, version, created_at, 'ana', '{"title":["Draft",null]}' FROM links WHERE code >= 'c'""",
+        """SELECT code, version, created_at, 'ana', '{"target":["https://example.com/","' || target || '"]}' """
+        "FROM links WHERE code >= 'c'",
     ]
