@@ -14,6 +14,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.clicks import Clicks
 from urlshortener.web.dashboard.link_form import FORWARD_QUERY_LABELS
+from urlshortener.web.dashboard.render import truncate
 from urlshortener.web.translation import local_end, local_time, translate, translate_to_html
 
 _MAX_LENGTH = 200  # of a value
@@ -75,12 +76,8 @@ def _format(name: str, value: Any, zone: tzinfo, max_text_length: int) -> str:
         value = translate(FORWARD_QUERY_LABELS[value])
     text = ", ".join(value) if name == "tags" else str(value)
     if name in ("target", "expired_url"):
-        return _URL.format(_truncate(text, _MAX_LENGTH))
-    return Message("“%(text)s”", text=_truncate(text, max_text_length))
-
-
-def _truncate(text: str, max_length: int) -> str:
-    return text if len(text) <= max_length else f"{text[:max_length]}…"
+        return _URL.format(truncate(text, _MAX_LENGTH))
+    return Message("“%(text)s”", text=truncate(text, max_text_length))
 
 
 async def find_change(links: LinkService, principal: Principal, code: str, version: str) -> LinkChange | None:

@@ -45,6 +45,7 @@ from urlshortener.web.dashboard.render import (
     reader_zone,
     redirect,
     render,
+    truncate,
 )
 from urlshortener.web.dashboard.utm_parameters import (
     PARAMETERS,
@@ -112,8 +113,7 @@ class ListPages:
         """Say which link has the code. If it is purged or belongs to another space, return the error unchanged."""
         code = error.taken
         with suppress(NotFound, Unavailable):
-            target = (await self._links.get(principal, code)).target
-            url = target if len(target) <= _MAX_URL_LENGTH else f"{target[:_MAX_URL_LENGTH]}…"
+            url = truncate((await self._links.get(principal, code)).target, _MAX_URL_LENGTH)
             return InvalidRequest(
                 Message("The short link /%(code)s already leads to %(url)s", code=code, url=url), "code"
             )

@@ -190,6 +190,11 @@ def reader_zone(request: Request) -> tzinfo:
         return UTC
 
 
+def truncate(text: str, max_length: int) -> str:
+    """Shorten a text to this many characters, and add an ellipsis if any were removed."""
+    return text if len(text) <= max_length else f"{text[:max_length]}…"
+
+
 def count_links(count: int) -> str:
     return plural("%(num)s link", "%(num)s links", count)
 
