@@ -97,6 +97,8 @@ class _LinkChanges:
 
     def apply(self, total: DaySum, records: Mapping[str, DayRecord]) -> DaySum:
         """Return the sum of a day after the change. `records` has the records of the changed links, by code."""
+        if total.detail is Detail.TOTALS:
+            records = {code: _only_totals(record).record for code, record in records.items()}
         added = [records.get(code, {}) for code in self.added]
         numbers = dict(total.record)
         for code in self.removed:
