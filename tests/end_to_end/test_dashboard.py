@@ -429,7 +429,13 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
             _check(page)
         view = "period=30d&why=1&browser=Chrome"
         invite(system, "a-long-name-of-a-person@subdomain.example.org")
-        people_pages = ("/ui/people", "/ui/keys", "/ui/account", "/ui/activity?name=admin")
+        people_pages = (
+            "/ui/people",
+            "/ui/keys",
+            "/ui/account",
+            "/ui/activity?name=admin",
+            "/ui/activity/undo?name=admin",
+        )
         for path in (
             f"/ui/links/{code}",
             f"/ui/links/{code}?period=12m",

@@ -30,6 +30,7 @@ PAGES = (
     "/people",
     "/keys",
     "/activity?name=admin",
+    "/activity/undo?name=admin",
     "/health",
     "/account",
     "/sign-in",

@@ -187,6 +187,9 @@ class FakeLinkRepository:
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:
         raise NotImplementedError
 
+    async def histories(self, codes: Collection[str], versions: int, *, space: str = "") -> Mapping[str, LinkHistory]:
+        raise NotImplementedError
+
     async def activity(
         self, name: str, limit: int, before: ChangeCursor | None = None, *, space: str = ""
     ) -> Sequence[ActivityEntry]:

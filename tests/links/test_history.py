@@ -65,6 +65,19 @@ async def test_the_history_has_the_values_before_and_after_each_change(store: Sq
     ]
 
 
+async def test_the_latest_changes_of_several_links_are_read_together(store: SqlLinkRepository) -> None:
+    codes = ["new", "changed", "often", "deleted", "purged"]
+    await store.add_many([*(draft(code, created_by="ana") for code in codes), draft("other", space="acme")])
+    for code, count in (("changed", 3), ("often", 4)):
+        for number in range(count):
+            await store.change(code, Change(title=str(number)), later(number), by="ben")
+    await store.delete("deleted", later())
+    await store.purge("purged", later())
+    histories = await store.histories([*codes, "other", "nobody"], 3)
+    assert histories == {code: await store.history(code, 3) for code in ("new", "changed", "often", "deleted")}
+    assert (histories["changed"].next, histories["often"].next) == (None, 3)
+
+
 async def test_a_change_to_the_same_values_is_not_in_the_history(store: SqlLinkRepository) -> None:
     await store.add_many([draft("cat", title="Cat")])
     await store.change("cat", Change(title="Cat"), later(), by="ana")

@@ -47,7 +47,7 @@ async def links(store: FakeLinkRepository) -> AsyncIterator[LinkService]:
         lambda links: links.update(VIEWER, "cat", Change(enabled=False), HOSTS),
         lambda links: links.delete(VIEWER, "cat"),
         lambda links: links.purge(VIEWER, "cat"),
-        lambda links: links.restore(VIEWER, "cat"),
+        lambda links: links.restore(VIEWER, "cat", Change(), HOSTS),
         lambda links: links.change_many(VIEWER, ["cat"], BulkChange(delete=True), HOSTS),
         lambda links: links.count_changes(VIEWER, ["cat"], BulkChange(delete=True), HOSTS),
         lambda links: links.rename_tag(VIEWER, "summer", "winter"),

@@ -16,11 +16,12 @@ from tests.web.test_people_pages import ANA, sign_in
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
+from urlshortener.links import service
 from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.tags import MAX_TAGS
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
-from urlshortener.web.dashboard import activity
 
 INTRUDER = Principal("key ci", Role.EDITOR)
 NO_HOSTS = OwnHosts((), ())
@@ -147,6 +148,30 @@ async def test_a_deleted_link_can_be_restored_with_its_earlier_target(browser: h
     assert (link.target, link.version) == ("https://example.com/", 5), "the link is restored and changed in one step"
 
 
+async def test_a_hijacked_link_that_an_admin_has_deleted_can_be_restored_with_its_earlier_target(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await links.service.update(INTRUDER, "cat", Change(target="https://evil.example/"), NO_HOSTS)
+    await links.service.delete(ADMIN, "cat")
+    await press(browser, await browser.get("/ui/activity?name=ci"), "Restore with the earlier target [^<]*")
+    assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
+
+
+async def test_a_link_that_a_key_has_created_can_be_disabled(browser: httpx.AsyncClient, links: Links) -> None:
+    await links.service.create(INTRUDER, NewLink("https://evil.example/", "cat"), NO_HOSTS)
+    page = await press(browser, await browser.get("/ui/activity?name=ci"), "Disable cat")
+    assert "cat disabled" in text_of(page) and "Disable cat" not in page.text
+    assert await found(browser, state="disabled") == ["cat"]
+
+
+async def test_keys_that_a_key_has_created_are_pointed_out(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
+) -> None:
+    await ApiKeys(sessions._database, clock).create(replace(INTRUDER, role=Role.ADMIN), "spare", Role.EDITOR, None)
+    assert follow(await browser.get("/ui/activity?name=key+ci"), "spare") == "/ui/activity?name=key+spare"
+
+
 async def test_restoring_can_remove_an_intruders_expired_url(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await links.service.update(INTRUDER, "cat", Change(expired_url="https://evil.example/"), NO_HOSTS)
@@ -161,7 +186,7 @@ async def test_restoring_can_remove_an_intruders_expired_url(browser: httpx.Asyn
 async def test_there_is_a_warning_if_many_changes_hide_the_earlier_target(
     browser: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch, titles: str
 ) -> None:
-    monkeypatch.setattr(activity, "_MAX_SEARCHED_CHANGES", 3)
+    monkeypatch.setattr(service, "_RECENT_VERSIONS", 3)
     await shorten(browser, "https://example.com/", code="cat")
     changes = [
         *(Change(title=title) for title in "abc"),
@@ -181,7 +206,7 @@ async def test_a_link_is_not_restored_if_it_has_changed_since_the_page_was_shown
     await links.service.delete(INTRUDER, "cat")
     page = await browser.get("/ui/activity?name=ci")
     assert "Target: https://example.com/" in text_of(page) and "The key has been revoked." in page.text
-    await links.service.restore(INTRUDER, "cat", target="https://evil.example/")
+    await links.service.restore(INTRUDER, "cat", Change(target="https://evil.example/"), NO_HOSTS)
     await links.service.delete(INTRUDER, "cat")
     assert "The link has changed since you loaded" in (await press(browser, page, "Restore cat")).text
     assert await found(browser) == []

@@ -12,7 +12,7 @@ from tests.web.pages import text_of
 from tests.web.test_links_api import created
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.links.bulk_change import BulkChange
-from urlshortener.links.link import Change
+from urlshortener.links.link import NO_CHANGE, Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.validation import NewLink
@@ -57,7 +57,7 @@ async def test_every_way_to_change_a_link_records_who_did_it(shortener: httpx.As
     await service.rename_tag(replace(ANA, name="rename"), "a", "b")
     await service.delete_tag(replace(ANA, name="untag"), "b")
     await service.delete(replace(ANA, name="delete"), "cat")
-    await service.restore(replace(ANA, name="restore"), "cat")
+    await service.restore(replace(ANA, name="restore"), "cat", NO_CHANGE, HOSTS)
     history = (await shortener.get("/api/v1/urls/cat/history")).json()
     assert history["created_by"] == "creator"
     names = ["restore", "delete", "untag", "rename", "filter", "codes", "update"]

@@ -138,6 +138,13 @@ class LinkRepository(Protocol):
         """
         ...
 
+    async def histories(self, codes: Collection[str], versions: int, *, space: str = "") -> Mapping[str, LinkHistory]:
+        """Read the changes in the latest `versions` versions of several links, by code. The links may be deleted.
+
+        Links that never existed or were purged are left out. The page at `next` may turn out to be empty.
+        """
+        ...
+
     async def activity(
         self, name: str, limit: int, before: ChangeCursor | None = None, *, space: str = ""
     ) -> Sequence[ActivityEntry]:

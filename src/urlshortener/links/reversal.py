@@ -3,7 +3,7 @@
 The change may come from a misused account. So an old URL is restored only if somebody else had set it.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, fields
 from datetime import datetime
 from itertools import takewhile
@@ -36,13 +36,13 @@ def plan_reversal(change: LinkChange, link: Link, history: LinkHistory | None, n
     """Return how to undo a change of a link that is not deleted.
 
     Fields that somebody else changed later are left unchanged. `history` has the latest changes of the link.
-    It may be None if the change has none of URL_FIELDS.
+    Without it, no URL is restored.
     """
     old = {name: _old_value(change, name, link) for name in _FIELDS.intersection(change.fields)}
     different = {name: value for name, value in old.items() if value != getattr(link, name)}
     values = {name: value for name, value in different.items() if _is_in_effect(change, name, link, history)}
     manual = {name for name in URL_FIELDS if name in values and not _is_old_url_trusted(change, name, history)}
-    manual.update(_invalid_dates(values, link, now), ["tags"] if len(values.get("tags", ())) > MAX_TAGS else [])
+    manual |= find_invalid_fields(values, link, now)
     possible = {name: value for name, value in values.items() if name not in manual}
     return Reversal(Change(**possible), frozenset(manual), is_undone=not different)
 
@@ -70,7 +70,7 @@ def _old_value(change: LinkChange, name: str, link: Link) -> Any:
     old, new = change.fields[name]
     if name == "tags":
         return tuple(sorted(set(link.tags) - (set(new) - set(old)) | (set(old) - set(new))))
-    return _parse(name, old)
+    return parse_value(name, old)
 
 
 def _is_in_effect(change: LinkChange, name: str, link: Link, history: LinkHistory | None) -> bool:
@@ -78,10 +78,11 @@ def _is_in_effect(change: LinkChange, name: str, link: Link, history: LinkHistor
     if history is not None and name in URL_FIELDS:
         later = (each for each in _changes_of(history, name) if each.version > change.version)
         return all(each.changed_by == change.changed_by for each in later)
-    return name == "tags" or bool(getattr(link, name) == _parse(name, change.fields[name][1]))
+    return name == "tags" or bool(getattr(link, name) == parse_value(name, change.fields[name][1]))
 
 
-def _parse(name: str, value: Any) -> Any:
+def parse_value(name: str, value: Any) -> Any:
+    """Convert a value in a LinkChange to the type of its field."""
     return datetime.fromisoformat(value) if value and name in _DATES else value
 
 
@@ -97,11 +98,12 @@ def _is_old_url_trusted(change: LinkChange, name: str, history: LinkHistory | No
     return history.next is None and history.created_by != change.changed_by
 
 
-def _invalid_dates(values: dict[str, Any], link: Link, now: datetime) -> Sequence[str]:
-    """Return the dates that cannot be set, because the end has passed or would not be after the start."""
+def find_invalid_fields(values: Mapping[str, Any], link: Link, now: datetime) -> set[str]:
+    """Return the fields with invalid values: too many tags, or an end that has passed or is before the start."""
     start, end = (values.get(name, getattr(link, name)) for name in _DATES)
     has_passed = values.get("expires_at") and end <= now
-    return [name for name in _DATES if name in values] if has_passed or (start and end and start >= end) else []
+    dates = values.keys() & _DATES if has_passed or (start and end and start >= end) else set()
+    return dates | {"tags"} if len(values.get("tags", ())) > MAX_TAGS else dates
 
 
 def _changes_of(history: LinkHistory, name: str) -> Sequence[LinkChange]:

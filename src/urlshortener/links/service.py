@@ -22,7 +22,7 @@ from urlshortener.links import codes
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks, TagCount
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
-from urlshortener.links.link import NO_CHANGE, UNCHANGED, Change, ClickTotal, Draft, Link, Unchanged
+from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal, Draft, Link, Unchanged
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.resolver import PAGE_SECONDS, LinkResolver, timeout_as_unavailable
@@ -45,9 +45,8 @@ _MAX_COMPARED = 100  # how many links with the same target are considered for re
 MAX_LISTED_TAGS = 1_000
 MAX_CREATED_TAGS = 1_000  # in each space; concurrent requests may exceed it slightly
 _LINKS_IN_A_STEP = 100  # validating them takes a few milliseconds
+_RECENT_VERSIONS = 100
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
-
-_NO_HOSTS = OwnHosts((), ())
 
 
 class LinkService:
@@ -197,22 +196,15 @@ class LinkService:
         if not is_link_key(code) or not await self._writer.purge(code, self._now(), space=principal.space):
             raise _not_found()
 
-    async def restore(
-        self,
-        principal: Principal,
-        code: str,
-        *,
-        target: str | Unchanged = UNCHANGED,
-        expired_url: str | Unchanged | None = UNCHANGED,
-        own_hosts: OwnHosts = _NO_HOSTS,
-    ) -> Link:
-        """Restore a deleted link. If URLs are given, they are set in the same transaction.
+    async def restore(self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts) -> Link:
+        """Restore a deleted link, and apply a change to it in the same transaction. The change may be NO_CHANGE.
 
-        A link that is not deleted is returned unchanged. Raises NotFound or InvalidUrl.
+        A link that is not deleted is returned unchanged. Raises the same errors as `update`.
         """
         principal.require(Role.EDITOR)
         now, link = self._now(), None
-        change = self._validator.check_change(Change(target, expired_url=expired_url), own_hosts, now)
+        change = self._validator.check_change(change, own_hosts, now)
+        await self._check_new_order(principal, code, change)
         if is_link_key(code):
             link = await self._writer.restore(code, now, change, space=principal.space, by=principal.name)
         if link is None:
@@ -339,6 +331,22 @@ class LinkService:
             raise _not_found()
         return history
 
+    async def histories(self, principal: Principal, codes: Collection[str]) -> Mapping[str, LinkHistory]:
+        """Return the changes in the latest 100 versions of several links, by code. Purged links are left out."""
+        principal.require(Role.VIEWER)
+        codes = list(filter(is_link_key, codes))
+        return await self._repository.histories(codes, _RECENT_VERSIONS, space=principal.space) if codes else {}
+
+    async def get_many(self, principal: Principal, codes: Collection[str]) -> Mapping[str, Link]:
+        """Return the links with these codes, by code. Deleted links are included, unless they were purged."""
+        principal.require(Role.VIEWER)
+        found = (await self._repository.find_many(codes)).items()
+        return {
+            code: link
+            for code, link in found
+            if (link.code, link.space) == (code, principal.space) and link.target != PURGED_TARGET
+        }
+
     async def activity(
         self, principal: Principal, name: str, limit: int, before: ChangeCursor | None = None
     ) -> Sequence[ActivityEntry]:
@@ -386,10 +394,12 @@ class LinkService:
         starts_at, expires_at = change.starts_at, change.expires_at
         if isinstance(starts_at, Unchanged) and isinstance(expires_at, Unchanged):
             return
-        if isinstance(starts_at, Unchanged):
-            starts_at = (await self.get(principal, code)).starts_at
-        if isinstance(expires_at, Unchanged):
-            expires_at = (await self.get(principal, code)).expires_at
+        if isinstance(starts_at, Unchanged) or isinstance(expires_at, Unchanged):
+            link = (await self.get_many(principal, [code])).get(code)
+            if link is None:
+                raise _not_found()
+            starts_at = link.starts_at if isinstance(starts_at, Unchanged) else starts_at
+            expires_at = link.expires_at if isinstance(expires_at, Unchanged) else expires_at
         check_order(starts_at, expires_at)
 
     def _draft_or_error(

@@ -1,6 +1,7 @@
 """SQL statements that store and read the history of links."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
+from itertools import groupby
 from typing import Any
 
 import msgspec
@@ -11,6 +12,10 @@ from urlshortener.database.base import Database
 from urlshortener.database.schema import link_changes, links, without_index
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkChange, LinkHistory, changed_fields
 from urlshortener.links.link import PURGED_TARGET, Link
+
+_HISTORY_COLUMNS = links.c.created_at, links.c.created_by, *link_changes.c
+_IS_NOT_PURGED = links.c.target != PURGED_TARGET
+_FIRST_CHANGED_VERSION = 2
 
 _decode = msgspec.json.Decoder(dict[str, tuple[Any, Any]]).decode
 
@@ -47,6 +52,28 @@ async def read_history(
     )
 
 
+async def read_histories(
+    connection: AsyncConnection, database: Database, codes: Collection[str], versions: int, space: str
+) -> Mapping[str, LinkHistory]:
+    """Return the changes in the latest versions of several links, by code."""
+    is_recent = and_(link_changes.c.code == links.c.code, link_changes.c.version > links.c.version - versions)
+    statement = (
+        select(links.c.code.label("link"), links.c.version.label("latest"), *_HISTORY_COLUMNS)
+        .select_from(links.outerjoin(link_changes, is_recent))
+        .where(database.any_of(links.c.code, codes), without_index(links.c.space == space), _IS_NOT_PURGED)
+        .order_by(links.c.code, link_changes.c.version.desc())
+    )
+    histories = {}
+    for code, group in groupby(await connection.execute(statement), lambda row: row.link):
+        link, *_ = rows = list(group)
+        changes = [_change_of(row) for row in rows if row.version is not None]
+        oldest = link.latest - versions + 1
+        histories[code] = LinkHistory(
+            link.created_at, link.created_by, changes, oldest if oldest > _FIRST_CHANGED_VERSION else None
+        )
+    return histories
+
+
 async def read_activity(
     connection: AsyncConnection, name: str, limit: int, before: ChangeCursor | None, space: str
 ) -> Sequence[ActivityEntry]:
@@ -74,9 +101,9 @@ def _history_statement(code: str, limit: int, before: int | None, space: str) ->
     changes = link_changes.c
     is_selected = and_(changes.code == links.c.code, true() if before is None else changes.version < before)
     return (
-        select(links.c.created_at, links.c.created_by, *changes)
+        select(*_HISTORY_COLUMNS)
         .select_from(links.outerjoin(link_changes, is_selected))
-        .where(links.c.code == code, links.c.space == space, links.c.target != PURGED_TARGET)
+        .where(links.c.code == code, links.c.space == space, _IS_NOT_PURGED)
         .order_by(changes.version.desc())
         .limit(limit)
     )

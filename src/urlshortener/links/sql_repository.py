@@ -31,7 +31,7 @@ from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change,
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.sql_changes import lock_links, tag_counts_statement, write_links
-from urlshortener.links.sql_history import read_activity, read_history, record_changes
+from urlshortener.links.sql_history import read_activity, read_histories, read_history, record_changes
 from urlshortener.links.sql_lists import SqlLinkLists
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE, FilterConditions
 from urlshortener.links.sql_tags import delete_tag, insert_tag, read_sizes, read_summaries, read_tags
@@ -353,6 +353,11 @@ class SqlLinkRepository:
 
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:
         return await self._database.read(lambda connection: read_history(connection, code, limit, before, space))
+
+    async def histories(self, codes: Collection[str], versions: int, *, space: str = "") -> Mapping[str, LinkHistory]:
+        return await self._database.read_slowly(
+            lambda connection: read_histories(connection, self._database, codes, versions, space)
+        )
 
     async def activity(
         self, name: str, limit: int, before: ChangeCursor | None = None, *, space: str = ""

@@ -3,6 +3,7 @@
 from fastapi import APIRouter
 from starlette.requests import Request
 
+from urlshortener.links.link import NO_CHANGE
 from urlshortener.links.service import LinkService
 from urlshortener.web.api.change_schemas import ChangeRequest, ChangeResult
 from urlshortener.web.api.links import PATH
@@ -35,6 +36,7 @@ def changes_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
     @router.post("/{code}/restore", responses=problems(400, 401, 404, 422, 503))
     async def restore_link(request: Request, code: str) -> ShortLink:
         """Restore a deleted link."""
-        return ShortLink.of(await links.restore(request.state.principal, code), public_url.of(request.scope))
+        link = await links.restore(request.state.principal, code, NO_CHANGE, public_url.own_hosts(request.scope))
+        return ShortLink.of(link, public_url.of(request.scope))
 
     return router

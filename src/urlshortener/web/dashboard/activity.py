@@ -1,8 +1,7 @@
 """The page "Activity": shows admins which links a person or an API key has created or changed."""
 
 import re
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from functools import partial
 from urllib.parse import urlencode
@@ -12,20 +11,19 @@ from starlette.responses import Response
 
 from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKeys
 from urlshortener.accounts.people import People
-from urlshortener.errors import InvalidRequest, NotFound
+from urlshortener.errors import InvalidRequest
 from urlshortener.link_key import is_link_key
-from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
-from urlshortener.links.link import Link
+from urlshortener.links.history import ChangeCursor, LinkHistory
+from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.reversal import URL_FIELDS, find_earlier_urls, plan_reversal
-from urlshortener.links.selection import DELETED, LinkFilter
+from urlshortener.links.reversal import find_earlier_urls, plan_reversal
+from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.change_descriptions import describe, find_change
 from urlshortener.web.dashboard.forms import read_form
-from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
@@ -33,7 +31,6 @@ _CHANGES_ON_A_PAGE = 15
 _MAX_RECENT_LINKS = 5
 _MAX_NAME_LENGTH = 320
 _MAX_SUGGESTED_NAMES = 100
-_MAX_SEARCHED_CHANGES = 100  # of each link
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 
 
@@ -51,12 +48,12 @@ class ActivityPage:
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the latest links and changes of the person or key in the query parameter `name`."""
-        typed = request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
+        typed = read_name(request)
         people, keys = await self._people.list(principal), await self._keys.list(principal)
         names = [*(person.email for person in people), *(key.principal_name for key in keys)][:_MAX_SUGGESTED_NAMES]
         if not typed:
-            return await render("activity.html", name="", names=names, people=[], keys=[])
-        before = _parse_cursor(request.query_params.get("before", ""))
+            return await render("activity.html", name="", names=names)
+        before = parse_change_cursor(request.query_params.get("before", ""))
         for name in (typed, KEY_NAME_PREFIX + typed):
             created = await self._links.list(principal, _MAX_RECENT_LINKS, selection=LinkFilter(created_by=name))
             found = await self._links.activity(principal, name, _CHANGES_ON_A_PAGE + 1, before)
@@ -65,6 +62,7 @@ class ActivityPage:
         else:
             name = typed
         entries = found[:_CHANGES_ON_A_PAGE]
+        codes = {entry.code for entry in entries}
         return await render(
             "activity.html",
             name=name,
@@ -74,76 +72,67 @@ class ActivityPage:
             keys=[key for key in keys if key.principal_name == name],
             created=created,
             entries=entries,
-            links=await find_links(self._links, principal, [entry.code for entry in entries]),
-            histories=await self._find_histories(principal, entries),
+            created_keys=[key for key in keys if key.created_by == name],
+            links=await self._links.get_many(principal, codes),
+            histories=await self._links.histories(principal, codes),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
-            deleted=await self._find_deleted(principal, [entry.code for entry in entries if entry.is_link_deleted]),
             is_key=name.startswith(KEY_NAME_PREFIX),
             is_first_page=before is None,
-            next_cursor=_format_cursor(entries[-1].cursor) if len(found) > len(entries) else None,
+            next_cursor=format_change_cursor(entries[-1].cursor) if len(found) > len(entries) else None,
             describe=describe,
             zone=reader_zone(request),
         )
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Restore a deleted link or undo a change, and show the same page again."""
+        """Restore or disable a link, or undo a change, and show the same page again."""
         form, own_hosts = await read_form(request), self._public_url.own_hosts(request.scope)
         if "restore" in form:
             await self._restore(principal, form, own_hosts)
+        elif "disable" in form:
+            await self._links.update(principal, form["disable"], Change(enabled=False), own_hosts)
         else:
             await self._undo(principal, form, own_hosts)
         return redirect(_page_url(request))
 
     async def _restore(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
         """Restore the version of a link that the page has shown. With `author`, also undo their changes of its URLs."""
-        link = (await self._find_deleted(principal, [form["restore"]])).get(form["restore"])
+        link = (await self._links.get_many(principal, [form["restore"]])).get(form["restore"])
         if link is None or str(link.version) != form.get("version"):
             raise InvalidRequest(Message("The link has changed since you loaded this page. Reload it."))
         urls = None
-        if "author" in form:
-            history = await self._links.history(principal, link.code, _MAX_SEARCHED_CHANGES)
+        if "author" in form and (history := await self._history(principal, link)):
             urls = find_earlier_urls(link, history, form["author"])
-        await self._links.restore(principal, link.code, **(urls or {}), own_hosts=own_hosts)
+        await self._links.restore(principal, link.code, Change(**(urls or {})), own_hosts)
 
     async def _undo(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
         link = await self._links.get(principal, form.get("undo", ""))
         if change := await find_change(self._links, principal, link.code, form.get("version", "")):
-            history = await self._links.history(principal, link.code, _MAX_SEARCHED_CHANGES)
-            reversal = plan_reversal(change, link, history, self._now())
+            reversal = plan_reversal(change, link, await self._history(principal, link), self._now())
             if reversal.is_possible:
                 await self._links.update(principal, link.code, reversal.change, own_hosts)
 
-    async def _find_deleted(self, principal: Principal, codes: Sequence[str]) -> Mapping[str, Link]:
-        if not codes:
-            return {}
-        page = await self._links.list(principal, len(codes), selection=LinkFilter(codes=tuple(codes), state=DELETED))
-        return {link.code: link for link in page.links}
+    async def _history(self, principal: Principal, link: Link) -> LinkHistory | None:
+        return (await self._links.histories(principal, [link.code])).get(link.code)
 
-    async def _find_histories(
-        self, principal: Principal, entries: Sequence[ActivityEntry]
-    ) -> Mapping[str, LinkHistory]:
-        """Return the histories that show who has set a URL, by code. Other changes can be undone without them."""
-        codes = {entry.code for entry in entries if entry.is_link_deleted or URL_FIELDS & entry.change.fields.keys()}
-        histories = {}
-        for code in codes:
-            with suppress(NotFound):  # the link has been erased meanwhile
-                histories[code] = await self._links.history(principal, code, _MAX_SEARCHED_CHANGES)
-        return histories
+
+def read_name(request: Request) -> str:
+    """Return the name of a person or an API key in the query parameter `name`."""
+    return request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
 
 
 def _page_url(request: Request) -> str:
-    query = {"name": request.query_params.get("name", "")[:_MAX_NAME_LENGTH]}
-    if cursor := _parse_cursor(request.query_params.get("before", "")):
-        query["before"] = _format_cursor(cursor)
+    query = {"name": read_name(request)}
+    if cursor := parse_change_cursor(request.query_params.get("before", "")):
+        query["before"] = format_change_cursor(cursor)
     return f"{ACTIVITY}?{urlencode(query)}"
 
 
-def _format_cursor(cursor: ChangeCursor) -> str:
+def format_change_cursor(cursor: ChangeCursor) -> str:
     return f"{cursor.changed_at.isoformat()},{cursor.version},{cursor.code}"
 
 
-def _parse_cursor(text: str) -> ChangeCursor | None:
+def parse_change_cursor(text: str) -> ChangeCursor | None:
     """Return None if the text is invalid, so that the first page is shown."""
     parts = _CURSOR.fullmatch(text)
     if not parts or not is_link_key(parts[3]):

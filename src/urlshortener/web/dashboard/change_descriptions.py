@@ -36,14 +36,12 @@ _SWITCHES = {
 }
 
 
-def describe(change: LinkChange, zone: tzinfo, max_text_length: int = _MAX_LENGTH) -> Markup:
+def describe(fields: Mapping[str, tuple[Any, Any]], zone: tzinfo, max_text_length: int = _MAX_LENGTH) -> Markup:
     """Return what somebody did as HTML, for example `changed the title from “Shoes” to “Boots”`.
 
-    `max_text_length` limits each value, except URLs.
+    `fields` is as in LinkChange. `max_text_length` limits each value, except URLs.
     """
-    parts = (
-        _describe_field(name, before, after, zone, max_text_length) for name, (before, after) in change.fields.items()
-    )
+    parts = (_describe_field(name, before, after, zone, max_text_length) for name, (before, after) in fields.items())
     *others, last = [translate_to_html(part) for part in parts] or [Markup()]
     # Translators: separates the changes that somebody made at the same time
     separator = translate_to_html(Message("; "))

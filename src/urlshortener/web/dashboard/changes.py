@@ -1,7 +1,6 @@
 """The pages on which people change or delete many links, and restore or erase deleted ones."""
 
 import dataclasses
-import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
@@ -21,7 +20,7 @@ from urlshortener.links.tags import normalise_tag, split_tags
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
-from urlshortener.web.dashboard.forms import read_fields
+from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
 from urlshortener.web.dashboard.list_view import STATES, ListView
@@ -31,7 +30,6 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
-_COUNT = re.compile("[0-9]{1,12}")
 
 # The actions for many links, and the message that the list shows after each.
 _ACTIONS = {
@@ -60,7 +58,7 @@ _ACTIONS = {
 def message_of(query: QueryParams) -> str:
     """Return the message that confirms the preceding change, or an empty string."""
     action, count = query.get("done", ""), query.get("count", "")
-    if action not in _ACTIONS or not _COUNT.fullmatch(count):
+    if action not in _ACTIONS or not COUNT.fullmatch(count):
         return ""
     return translate(_ACTIONS[action][1], links=count_links(int(count)))
 
@@ -192,15 +190,15 @@ class ChangePages:
         after = parse_cursor(form["cursor"]) if "cursor" in form else None
         if after is None or "total" not in form:
             count = await self._links.count_changes(principal, selection, change, own_hosts)
-            if "total" not in form or count > _number(form["total"]):  # ask again if more links match by now
+            if "total" not in form or count > parse_count(form["total"]):  # ask again if more links match by now
                 return await _confirmation(view, form, count, merges_tags=await self._merges_tags(principal, form))
         changed = await self._links.change_many(principal, selection, change, own_hosts, after)
-        count = _number(form.get("count", "0")) + changed.count
+        count = parse_count(form.get("count", "0")) + changed.count
         if changed.next is None:
             if form["action"] in _TAG_ACTIONS:
                 view = ListView(tag=form["tag"] if form["action"] == "rename_tag" else "")
             return _finished(view, form["action"], count)
-        total = max(_number(form["total"]), count)
+        total = max(parse_count(form["total"]), count)
         return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
 
     async def _merges_tags(self, principal: Principal, form: Mapping[str, str]) -> bool:
@@ -293,9 +291,3 @@ def _day(text: str) -> str:
         return format_date(date.fromisoformat(text))
     except ValueError:
         return text
-
-
-def _number(text: str) -> int:
-    if not _COUNT.fullmatch(text):
-        raise InvalidBody(Message("The form is not complete."))
-    return int(text)

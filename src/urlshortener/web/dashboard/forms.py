@@ -14,6 +14,7 @@ from urlshortener.web.body import read_body
 _MAX_BYTES = 256 * 1024
 _MAX_FIELDS = 150  # the codes of 100 links, and others
 
+COUNT = re.compile("[0-9]{1,12}")
 _BOUNDARY = re.compile(r'multipart/form-data;.*\bboundary="?([^";,]{1,70})', re.IGNORECASE)
 _NAME = re.compile(rb'[; ]name="([^"]*)"')
 
@@ -51,6 +52,13 @@ def parse_id(text: str) -> UUID:
         return UUID(text)
     except ValueError:
         raise InvalidBody(Message("The form is not complete.")) from None
+
+
+def parse_count(text: str) -> int:
+    """Return the number in a hidden field. Raises InvalidBody."""
+    if not COUNT.fullmatch(text):
+        raise InvalidBody(Message("The form is not complete."))
+    return int(text)
 
 
 def _read_part(part: bytes) -> tuple[str, bytes]:

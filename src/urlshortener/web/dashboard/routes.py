@@ -29,6 +29,7 @@ from urlshortener.web.dashboard import (
     PEOPLE,
     QR_CODES,
     TAGS,
+    UNDO,
 )
 from urlshortener.web.dashboard.account import AccountPage
 from urlshortener.web.dashboard.activity import ActivityPage
@@ -46,6 +47,7 @@ from urlshortener.web.dashboard.people import PeoplePages
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.render import static_route, with_compression
 from urlshortener.web.dashboard.sign_in import SignIn
+from urlshortener.web.dashboard.undo_page import UndoPage
 from urlshortener.web.public_url import PublicUrl
 
 
@@ -78,6 +80,7 @@ def dashboard_routes(
     live = LivePage(links, analytics, explainer, systems, now)
     account = AccountPage(people, sessions, sign_in)
     activity = ActivityPage(links, people, api_keys, public_url, now)
+    undo = UndoPage(links, people, api_keys, public_url, now)
     routes = [
         language_route(sign_in),
         *sign_in.routes(),
@@ -99,6 +102,8 @@ def dashboard_routes(
         sign_in.protect(PEOPLE, people_pages.submit, "POST", Role.ADMIN),
         sign_in.protect(ACTIVITY, activity.show, role=Role.ADMIN),
         sign_in.protect(ACTIVITY, activity.submit, "POST", Role.ADMIN),
+        sign_in.protect(UNDO, undo.show, role=Role.ADMIN),
+        sign_in.protect(UNDO, undo.submit, "POST", Role.ADMIN),
         sign_in.protect(HEALTH, HealthPage(examine).show, role=Role.ADMIN),
         sign_in.protect(ACCOUNT, account.show),
         sign_in.protect(ACCOUNT, account.submit, "POST"),

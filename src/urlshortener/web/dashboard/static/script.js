@@ -212,7 +212,7 @@ function editedFields(form) {
   return fields.filter((field) => !isSuggested(field) && textOf(field) !== (savedField(field)?.value ?? ""));
 }
 
-const isUnfinished = () => isSendingForm() || Boolean(document.querySelector("form progress[value]"));
+const isUnfinished = () => isSendingForm() || Boolean(document.querySelector("form[hx-trigger^=load] progress"));
 const hasUnsavedInput = () => isUnfinished() || editedFields(".settings").length > 0
   || Boolean(document.querySelector(".cells, .while-sending") || document.getElementById("table")?.value);
 const confirmLeaving = () => confirm(isUnfinished() ? texts().unfinished : texts().discard);

@@ -1,0 +1,209 @@
+"""An admin undoes everything that a person or an API key has done since some time."""
+
+import html
+import random
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+import httpx
+import pytest
+
+from tests.web.conftest import Clock, Links
+from tests.web.pages import found, text_of
+from tests.web.test_activity_page import INTRUDER, NO_HOSTS
+from tests.web.test_people_pages import sign_in
+from urlshortener.accounts.people import People
+from urlshortener.links import bulk_undo, service
+from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.link import NO_CHANGE, Change, Link
+from urlshortener.links.validation import NewLink
+from urlshortener.principal import ADMIN, Principal, Role
+
+GOOD, EVIL = "https://example.com/", "https://evil.example/"
+UNDO = "/ui/activity/undo"
+
+
+async def create(links: Links, clock: Clock, *codes: str, by: Principal = ADMIN) -> datetime:
+    """Create links, and return a later time at which nothing has happened yet."""
+    await links.service.create_many(by, [NewLink(GOOD, code, tags=["a"]) for code in codes], NO_HOSTS)
+    clock.advance(minutes=1)
+    return clock()
+
+
+async def preview(browser: httpx.AsyncClient, since: datetime, name: str = INTRUDER.name) -> httpx.Response:
+    return await browser.get(UNDO, params={"name": name, "since": since.isoformat()})
+
+
+async def confirm(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
+    """Send the form of the page, and of each page that shows the progress."""
+    while form := re.search(rf'method="post" action="({UNDO}[^"]*)"(.*?)</form>', page.text, re.DOTALL):
+        data: dict[str, list[str]] = {}
+        for name, value in re.findall(r'name="(\w+)" value="([^"]*)"', form[2]):
+            data.setdefault(name, []).append(html.unescape(value))
+        page = await browser.post(html.unescape(form[1]), data=data, follow_redirects=True)
+    return page
+
+
+async def state_of(links: Links, *codes: str) -> Mapping[str, tuple[Link, bool]]:
+    """Return the links without the fields that every change updates, and whether they are deleted."""
+    return {
+        code: (replace(link, version=1, updated_at=link.created_at, deleted_at=None), link.is_deleted)
+        for code, link in (await links.service.get_many(ADMIN, codes)).items()
+    }
+
+
+async def test_everything_since_a_chosen_action_is_undone(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, "cat", "dog", by=INTRUDER)
+    await links.service.update(INTRUDER, "cat", Change(target=f"{GOOD}new"), NO_HOSTS)
+    before = await state_of(links, "cat", "dog")
+    clock.advance(minutes=1)
+    for code in ("cat", "dog"):
+        await links.service.update(INTRUDER, code, Change(target=EVIL), NO_HOSTS)
+        clock.advance(seconds=1)
+    await links.service.delete(INTRUDER, "dog")
+    await links.service.create(INTRUDER, NewLink(EVIL, "bird"), NO_HOSTS)
+
+    urls = re.findall(r'href="([^"]*)">Undo everything since then', (await browser.get("/ui/activity?name=ci")).text)
+    page = await browser.get(html.unescape(urls[-2]))
+    assert f"cat key ci changed the target from {GOOD}new to {EVIL}" in text_of(page)
+    assert "dog (deleted) key ci deleted the link" in text_of(page)
+    assert "Created since then: 1 link." in text_of(page)
+    assert await state_of(links, "cat", "dog") != before
+
+    assert "Undid the changes to 2 links. Disabled 1 link." in text_of(await confirm(browser, page))
+    assert await state_of(links, "cat", "dog") == before
+    assert await found(browser, state="disabled") == ["bird"]
+
+
+@pytest.mark.parametrize("author", [INTRUDER, ADMIN], ids=["somebody else", "the admin who undoes them"])
+@pytest.mark.parametrize("seed", range(5))
+async def test_any_sequence_of_actions_is_undone_and_repeating_that_changes_nothing(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, author: Principal, seed: int
+) -> None:
+    dice, codes = random.Random(seed), [f"link{number}" for number in range(8)]
+    await create(links, clock, *codes)
+    await links.service.delete(ADMIN, codes[0])
+    await links.service.update(ADMIN, codes[1], Change(expires_at=clock() + timedelta(days=9), title="Cat"), NO_HOSTS)
+    clock.advance(minutes=1)
+    since, before = clock(), await state_of(links, *codes[1:])
+    for number in range(60):
+        code = dice.choice(codes)
+        changes = [
+            Change(target=f"{EVIL}{number}"),
+            Change(tags=tuple(dice.sample("abc", 2)), title=dice.choice(["Dog", None])),
+            Change(enabled=dice.random() < 0.5, expired_url=dice.choice([EVIL, None])),
+            Change(expires_at=dice.choice([since + timedelta(days=5), None]), starts_at=since),
+        ]
+        await links.service.restore(author, code, NO_CHANGE, NO_HOSTS)
+        await links.service.update(author, code, dice.choice(changes), NO_HOSTS)
+        if dice.random() < 0.3:
+            await links.service.delete(author, code)
+        clock.advance(seconds=dice.choice([0, 1]))
+
+    page = await preview(browser, since, author.name)
+    await confirm(browser, page)
+    assert await state_of(links, *codes[1:]) == before
+    assert codes[0] not in await found(browser)
+    assert "Undid the changes to 0 links." in text_of(await confirm(browser, page))
+
+
+async def test_later_changes_by_others_are_kept(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    since = await create(links, clock, "cat", "dog", "bird")
+    for code in ("cat", "dog", "bird"):
+        await links.service.update(INTRUDER, code, Change(target=EVIL, title="Prize", tags=("spam",)), NO_HOSTS)
+    await links.service.update(ADMIN, "cat", Change(target=f"{GOOD}new", tags=("b", "spam"), enabled=False), NO_HOSTS)
+    await links.service.update(ADMIN, "dog", Change(target=f"{GOOD}new"), NO_HOSTS)
+    await links.service.update(INTRUDER, "dog", Change(target=EVIL), NO_HOSTS)
+    await links.service.delete(ADMIN, "bird")
+    await confirm(browser, await preview(browser, since))
+    by_code = await links.service.get_many(ADMIN, ["cat", "dog", "bird"])
+    cat = by_code["cat"]
+    assert (cat.target, cat.title, cat.tags, cat.enabled) == (f"{GOOD}new", None, ("a", "b"), False)
+    assert by_code["dog"].target == f"{GOOD}new"
+    assert by_code["bird"].is_deleted
+
+
+async def test_new_links_are_neither_restored_nor_enabled(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = clock()
+    await create(links, clock, "cat", "dog", by=INTRUDER)
+    await links.service.delete(INTRUDER, "cat")
+    await links.service.update(INTRUDER, "dog", Change(enabled=False), NO_HOSTS)
+    await confirm(browser, await preview(browser, since))
+    assert await found(browser) == await found(browser, state="disabled") == ["dog"]
+
+
+async def test_many_links_are_changed_in_several_steps(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(bulk_undo, "_CHANGES_IN_A_STEP", 3)
+    monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
+    old, new = [f"old{number}" for number in range(7)], [f"new{number}" for number in range(5)]
+    since = await create(links, clock, *old)
+    await create(links, clock, *new, by=INTRUDER)
+    for change in (BulkChange(enabled=False), BulkChange(delete=True)):
+        await links.service.change_many(INTRUDER, old, change, NO_HOSTS)
+    page = await preview(browser, since)
+    assert "They will be undone too." in page.text
+    assert "Undid the changes to 7 links. Disabled 5 links." in text_of(await confirm(browser, page))
+    assert sorted(await found(browser, state="active")) == old
+    assert sorted(await found(browser, state="disabled")) == new
+
+
+async def test_links_that_cannot_be_restored_are_listed(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    await create(links, clock, "ended", "deleted", "flooded", "refused", "cat")
+    for code in ("ended", "deleted"):
+        await links.service.update(ADMIN, code, Change(expires_at=clock() + timedelta(hours=1)), NO_HOSTS)
+    await links.service.update(ADMIN, "refused", Change(target=str(browser.base_url.join("/cat"))), NO_HOSTS)
+    clock.advance(minutes=1)
+    since = clock()
+    for code in ("ended", "deleted", "flooded", "refused", "cat"):
+        await links.service.update(INTRUDER, code, Change(target=EVIL, expires_at=None), NO_HOSTS)
+    await links.service.delete(INTRUDER, "deleted")
+    for number in range(100):
+        await links.service.update(INTRUDER, "flooded", Change(title=str(number)), NO_HOSTS)
+    clock.advance(hours=2)
+
+    page = await confirm(browser, await preview(browser, since))
+    assert "Undid the changes to 1 link." in text_of(page)
+    for entry in (f"ended Target: {GOOD}", "deleted (deleted)", f"flooded Target: {EVIL}", f"refused Target: {EVIL}"):
+        assert entry in text_of(page)
+
+
+async def test_the_default_is_the_last_day_and_typed_times_are_in_the_readers_zone(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, "cat", by=INTRUDER)  # at 19:00 in Tokyo
+    browser.cookies["timezone"] = "Asia/Tokyo"
+    page = await browser.get(UNDO, params={"name": INTRUDER.name}, follow_redirects=True)
+    assert 'value="2026-11-22T19:01:00"' in page.text
+    for time, text in (("19:00", "Created since then"), ("19:01", "nothing to undo")):
+        assert text in (await browser.get(UNDO, params={"name": INTRUDER.name, "since": f"2026-11-23T{time}"})).text
+
+
+async def test_a_key_that_still_works_can_be_revoked_first(browser: httpx.AsyncClient, clock: Clock) -> None:
+    assert "still has access" not in (await preview(browser, clock())).text
+    await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
+    assert "key ci still has access, and can make further changes. Revoke this key" in text_of(
+        await preview(browser, clock())
+    )
+
+
+@pytest.mark.parametrize("since", ["", "soon", "0001-01-01T00:00+14:00", "9999-12-31T23:59-12:00"])
+async def test_nothing_is_undone_without_a_valid_time(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, since: str
+) -> None:
+    await create(links, clock, "cat", by=INTRUDER)
+    assert (await browser.post(UNDO, params={"name": INTRUDER.name, "since": since})).is_client_error
+    assert await found(browser, state="active") == ["cat"]
+
+
+async def test_only_admins_can_undo(browser: httpx.AsyncClient, people: People, clock: Clock) -> None:
+    await sign_in(browser, people, Role.EDITOR)
+    page = await preview(browser, clock())
+    assert (page.status_code, (await browser.post(page.url)).status_code) == (403, 403)
