@@ -13,6 +13,7 @@ from tests.end_to_end.test_dashboard import (
     click,
     clicks_by_people,
     new_page,
+    open_menu,
     pages_of,
     sign_in,
 )
@@ -106,7 +107,8 @@ def test_the_browser_asks_before_unsaved_input_is_discarded(chromium: Browser, s
             page.goto(pages_of(system) + path)
             page.locator(field).click()
             page.keyboard.type("typed")
-            buttons = [page.get_by_role("button", name=name) for name in ("Deutsch", "Sign out")]
+            open_menu(page, "Account")
+            buttons = [page.get_by_role("button", name=name) for name in ("Sign out", "Deutsch")]
             for way_out in (*buttons, page.get_by_role("link", name="Links", exact=True)):
                 with page.expect_event("dialog"):
                     way_out.click(no_wait_after=True)
@@ -301,6 +303,6 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
 def test_admins_see_that_everything_works(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
-        page.get_by_role("link", name="Health").click()
+        open_menu(page, "Administration").get_by_role("link", name="Health").click()
         expect(page.get_by_text("What was checked")).to_be_visible()
         assert "ADMIN_TOKEN" not in page.content()

@@ -12,10 +12,12 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+import httpx
 import pytest
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
 from playwright.sync_api import Browser, Locator, Page, Request, Route, expect
 
+from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import API_KEY, System
 from tests.local_servers.ports import free_port
 from tests.web.test_qr_codes import read_png
@@ -65,6 +67,13 @@ def sign_in(page: Page, system: System) -> None:
     assert answer.status == 303, answer.text()
     page.goto(f"{url}/ui")
     expect(page.get_by_label("Shorten a link")).to_be_focused()
+
+
+def open_menu(page: Page, name: str) -> Locator:
+    """Open a menu in the navigation, and return the navigation."""
+    navigation = page.get_by_role("navigation", name="Pages")
+    navigation.get_by_role("button", name=name).click()
+    return navigation
 
 
 def sign_in_with_link(page: Page, system: System) -> None:
@@ -263,7 +272,7 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
 def test_the_focus_moves_to_the_heading_of_a_new_page_or_to_a_new_key(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
-        page.get_by_role("link", name="API keys").press("Enter")
+        open_menu(page, "Administration").get_by_role("link", name="API keys").press("Enter")
         expect(page.get_by_role("heading", name="API keys")).to_be_focused()
         page.get_by_label("Who uses the key?").fill("Screen reader")
         page.keyboard.press("Enter")
@@ -306,7 +315,7 @@ def test_everything_works_without_javascript(chromium: Browser, system: System) 
         page.get_by_text("Delete this link").click()
         page.get_by_role("button", name=f"Delete {code}").click()
         expect(page.get_by_role("link", name=code)).to_have_count(0)
-        page.get_by_role("button", name="Sign out").click()
+        open_menu(page, "Account").get_by_role("button", name="Sign out").click()
         expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
 
 
@@ -320,6 +329,40 @@ def test_on_a_phone_the_navigation_has_one_row_and_a_menu_without_javascript(chr
         for key in ("Enter", "Tab", "Tab", "Tab", "Enter"):
             page.keyboard.press(key)
         expect(page.get_by_role("heading", name="People")).to_be_visible()
+
+
+def test_on_a_phone_the_actions_of_a_link_are_in_a_menu(chromium: Browser, system: System) -> None:
+    with new_page(chromium, java_script_enabled=False, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{create_link(system)}")
+        expect(page.get_by_role("button", name="Disable")).to_be_hidden()
+        page.get_by_role("button", name="Actions").click()
+        page.get_by_role("button", name="Disable").click()
+        expect(page.get_by_text("This link is disabled.")).to_be_visible()
+
+
+def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: System) -> None:
+    codes = [create_link(system) for _ in range(120)]  # more than one step
+    response = httpx.post(
+        f"{system.shortener}/api/v1/keys", json={"name": "Stolen", "role": "editor"}, headers={"X-Api-Key": API_KEY}
+    )
+    changes, key = {"codes": codes, "change": {"delete": True}}, {"X-Api-Key": response.json()["key"]}
+    httpx.post(f"{system.shortener}/api/v1/urls/changes", json=changes, headers=key).raise_for_status()
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        open_menu(page, "Administration").get_by_role("link", name="Activity").click()
+        page.get_by_label("Person or API key").fill("Stolen")
+        page.keyboard.press("Enter")
+        page.get_by_role("link", name="Undo recent activity").click()
+        for since, text in (("2999-01-01T00:00", "There is nothing to undo"), ("2020-01-01T00:00", "deleted the link")):
+            page.get_by_label("Everything that key Stolen has done since").fill(since)
+            expect(page.get_by_text(text).first).to_be_visible()
+        _check(page)
+        page.get_by_role("button", name="Undo everything since Jan 1, 2020").click()
+        expect(page.get_by_text("Undid the changes to 120 links.")).to_be_visible(timeout=30_000)
+        _check(page)
+    with httpx.Client(base_url=system.shortener, headers={"X-Api-Key": API_KEY}) as client:
+        assert {client.get(f"/api/v1/urls/{code}").status_code for code in codes} == {200}
 
 
 def test_the_qr_code_on_the_page_of_a_link_can_be_scanned_and_printed(chromium: Browser, system: System) -> None:
@@ -372,7 +415,7 @@ def test_an_invited_admin_invites_a_colleague(chromium: Browser, system: System)
         expect(page.get_by_label("New password")).to_be_focused()
         page.get_by_label("New password").fill("correct horse")
         page.get_by_role("button", name="Save and sign in").click()
-        page.get_by_role("link", name="People").click()
+        open_menu(page, "Administration").get_by_role("link", name="People").click()
         page.get_by_label("E-mail address").fill("ben@example.org")
         page.get_by_label("Role", exact=True).select_option("viewer")
         page.get_by_role("button", name="Invite", exact=True).click()
@@ -382,14 +425,14 @@ def test_an_invited_admin_invites_a_colleague(chromium: Browser, system: System)
         expect(other.get_by_role("heading", name="Links")).to_be_visible()
         expect(other.get_by_label("Shorten a link")).to_be_hidden()
 
-        other.get_by_role("link", name="Account").click()
+        open_menu(other, "ben@example.org").get_by_role("link", name="Password and sessions").click()
         other.get_by_label("Current password").fill("battery staple")
         other.get_by_label("New password").fill("a better password")
         _check(other)
         other.keyboard.press("Enter")
         expect(other.get_by_text("Your password has been changed")).to_be_visible()
 
-        other.get_by_role("button", name="Sign out").click()
+        open_menu(other, "ben@example.org").get_by_role("button", name="Sign out").click()
         other.get_by_label("E-mail address").fill("ben@example.org")
         other.get_by_label("Password").fill("a better password")
         other.keyboard.press("Enter")

@@ -2,10 +2,11 @@
 
 import csv
 import re
+from collections.abc import Callable
 from typing import Any
 
 import pytest
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Browser, Locator, Page, expect
 
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import WITH_KEY, System
@@ -74,6 +75,8 @@ def test_a_search_clears_the_selection_and_survives_escape(chromium: Browser, sy
             page.keyboard.press(key)
         expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
         expect(page.get_by_label("Search")).to_have_value(code)
+        page.get_by_role("link", name="Select again").press("Enter")
+        expect(page.get_by_label(f"Select {code}")).to_be_checked()
         page.keyboard.press("r")
         expect(page.get_by_text("Enabled 1 link.")).to_be_visible()
 
@@ -212,6 +215,7 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         page.keyboard.press("Enter")
         expect(page.get_by_text("Added the tag to 24 links.")).to_be_visible()
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
+        boxes.first.check()
         all_matching.check()
         page.get_by_role("button", name="Delete", exact=True).click()
         page.get_by_role("button", name="Delete 30 links").click()
@@ -463,9 +467,15 @@ def test_the_list_keeps_its_position_after_an_action(chromium: Browser, system: 
         links = page.locator("#links")
         top = links.evaluate(read_top)
         assert top < 0
-        for key, message in (("d", "Disabled 1 link."), ("Delete", f"Deleted {codes[12]}"), ("u", "Restored 1 link.")):
-            page.keyboard.press(key)
-            expect(page.get_by_text(message)).to_be_in_viewport()
+        steps: list[tuple[Callable[[], None], Locator]] = [
+            (lambda: page.keyboard.press("d"), page.get_by_text("Disabled 1 link.")),
+            (page.get_by_role("link", name="Select again").click, page.locator(".links :checked")),
+            (lambda: page.keyboard.press("Delete"), page.get_by_text(f"Deleted {codes[12]}")),
+            (lambda: page.keyboard.press("u"), page.get_by_text("Restored 1 link.")),
+        ]
+        for act, result in steps:
+            act()
+            expect(result).to_be_in_viewport()
             assert links.evaluate(read_top) == pytest.approx(top, abs=2)
         expect(page.get_by_role("listitem").filter(has_text=codes[12])).to_be_focused()
         page.keyboard.press("x")
@@ -571,6 +581,7 @@ def test_only_actions_that_change_the_selected_links_are_offered(chromium: Brows
         rows.first.get_by_role("link").first.press("d")  # only selects the link
         expect(enable).to_be_hidden()
         page.keyboard.press("d")
+        page.get_by_role("link", name="Select again").click()
         expect(enable).to_be_visible()
         expect(disable).to_be_hidden()
         rows.nth(1).get_by_role("checkbox").check()

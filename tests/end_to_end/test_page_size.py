@@ -30,7 +30,7 @@ PAGES = (
     "/people",
     "/keys",
     "/activity?name=admin",
-    "/activity/undo?name=admin",
+    "/activity/undo?name=admin&since=2020-01-01",
     "/health",
     "/account",
     "/sign-in",

@@ -105,6 +105,7 @@ def test_the_focus_stays_in_the_tag_field_so_that_keys_are_not_shortcuts(chromiu
         expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
         page.keyboard.type("d")
         expect(field).to_have_value("paid")
+        expect(page.get_by_label(f"Select {code}")).to_be_checked()
 
 
 def test_a_search_that_is_typed_while_a_form_fails_keeps_the_focus(chromium: Browser, system: System) -> None:
@@ -371,7 +372,6 @@ def test_a_finished_search_is_not_repeated_after_a_change(chromium: Browser, sys
         page.keyboard.press("Enter")
         expect(page.get_by_text("Added the tag to 1 link.")).to_be_visible()
         expect(page.get_by_label("Search")).to_have_value(code)
-        expect(page.get_by_label(f"Select {code}")).to_be_checked()
 
 
 def test_typing_does_not_press_the_undo_button(chromium: Browser, system: System) -> None:

@@ -12,7 +12,7 @@ from playwright.sync_api import Browser, Page, expect
 from tests.conftest import installed
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import API_KEY, WITH_KEY, System, all_in_one
-from tests.end_to_end.test_dashboard import USER_AGENT, new_page, pages_of, shorten, sign_in
+from tests.end_to_end.test_dashboard import USER_AGENT, new_page, open_menu, pages_of, shorten, sign_in
 from tests.local_servers.nginx import Nginx
 
 HEADERS = """
@@ -27,7 +27,7 @@ def test_a_revoked_key_stops_working_in_both_services_within_a_second(chromium: 
     code = create_link(system)
     with new_page(chromium) as page:
         sign_in(page, system)
-        page.get_by_role("link", name="API keys").click()
+        open_menu(page, "Administration").get_by_role("link", name="API keys").click()
         page.get_by_label("Who uses the key?").fill("Newsletter")
         page.get_by_role("button", name="Create key").click()
         key = {"X-Api-Key": page.get_by_role("region", name="New key").locator("code").inner_text()}

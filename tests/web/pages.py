@@ -61,6 +61,12 @@ async def found(browser: httpx.AsyncClient, **query: str) -> list[str]:
     return re.findall(r'href="/ui/links/(\w+)"', page)
 
 
+def follow(page: httpx.Response, text: str) -> str:
+    """Return the URL of the links with this text below the navigation. They must all have the same one."""
+    [url] = set(re.findall(f'<a [^>]*href="([^"]+)"[^>]*>{text}</a>', page.text.rpartition("</header>")[2]))
+    return html.unescape(str(url))
+
+
 def text_of(page: httpx.Response) -> str:
     """The text that people see, without line breaks."""
     return " ".join(html.unescape(re.sub(r"<[^>]*>", "", page.text)).split())

@@ -10,8 +10,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock, Links
-from tests.web.pages import found, save, settings_form, shorten, text_of
-from tests.web.test_clicks_pages import follow
+from tests.web.pages import follow, found, save, settings_form, shorten, text_of
 from tests.web.test_people_pages import ANA, sign_in
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People

@@ -1,4 +1,4 @@
-"""The period "All time" of a small tag includes the months whose days have been merged."""
+"""The period "All time" of a link or a small tag includes the months whose days have been merged."""
 
 from dataclasses import replace
 from datetime import date, timedelta
@@ -8,8 +8,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import RETENTION, Clock, access_event
-from tests.web.pages import figures, shorten, text_of
-from tests.web.test_clicks_pages import follow
+from tests.web.pages import figures, follow, shorten, text_of
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive
@@ -28,7 +27,7 @@ async def _pets(browser: httpx.AsyncClient, stats: SqliteAnalytics, archive: Day
         await shorten(browser, "https://example.com/", code=code, tags="pets", title=code)
     clock.at = today
     for month, day in ((7, 10), (7, 20), (9, 5)):
-        records = {"cat": {"8c": 3, "8b": 1, "0Google": 2}, "dog": {"8c": 1, "0Bing": 1}}
+        records = {"cat": {"8c": 3, "8b": 1, "0Google": 2}, "dog": {"8c": 1, "940": 1, "0Bing": 1}}
         await archive.save(day_number(date(2026, month, day)), records)
     await stats.record([access_event("dog", 1, today - timedelta(hours=1))])
 
@@ -50,6 +49,34 @@ async def test_it_has_a_graph_and_breakdowns(
     assert figures(await browser.get(f"{ALL_TIME}&source=Bing"))["Clicks by people"] == "3"
     await browser.post("/ui/links/cat", data={"delete": "yes"})
     assert figures(await browser.get(ALL_TIME))["Clicks by people"] == "4"
+
+
+async def test_the_list_of_tags_leads_to_it(browser: httpx.AsyncClient) -> None:
+    assert follow(await browser.get("/ui/tags"), "pets") == ALL_TIME
+
+
+@pytest.mark.parametrize("is_merged", [False, True])
+async def test_a_link_has_the_same_clicks_as_on_the_page_of_its_tag(
+    browser: httpx.AsyncClient, archive: DayArchive, clock: Clock, is_merged: bool
+) -> None:
+    if is_merged:
+        await archive.clean_up(clock.at.date(), RETENTION)
+    tag = await browser.get(ALL_TIME)
+    page = await browser.get(follow(tag, "/dog"))
+    assert "/dog4" in text_of(tag) and "Bing3" in text_of(page)
+    assert "Jul 1" in text_of(page) and "Previous period" not in figures(page)
+    assert figures(page)["Clicks by people"] == "4"
+
+
+async def test_a_link_whose_first_counts_were_deleted_shows_12_months_instead(
+    browser: httpx.AsyncClient, clock: Clock
+) -> None:
+    today = clock.at
+    clock.at = today.replace(year=2006)
+    await shorten(browser, "https://example.com/", code="old")
+    clock.at = today
+    page = await browser.get("/ui/links/old?period=all")
+    assert 'aria-current="true">12 months' in page.text and "period=all" not in page.text
 
 
 async def test_it_leads_to_the_days_that_have_not_been_merged(browser: httpx.AsyncClient) -> None:

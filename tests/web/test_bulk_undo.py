@@ -71,7 +71,7 @@ async def test_everything_since_a_chosen_action_is_undone(
     page = await browser.get(html.unescape(urls[-2]))
     assert f"cat key ci changed the target from {GOOD}new to {EVIL}" in text_of(page)
     assert "dog (deleted) key ci deleted the link" in text_of(page)
-    assert "Created since then: 1 link." in text_of(page)
+    assert f"These new links will be disabled bird {EVIL}" in text_of(page)
     assert await state_of(links, "cat", "dog") != before
 
     assert "Undid the changes to 2 links. Disabled 1 link." in text_of(await confirm(browser, page))
@@ -182,16 +182,14 @@ async def test_the_default_is_the_last_day_and_typed_times_are_in_the_readers_zo
     browser.cookies["timezone"] = "Asia/Tokyo"
     page = await browser.get(UNDO, params={"name": INTRUDER.name}, follow_redirects=True)
     assert 'value="2026-11-22T19:01:00"' in page.text
-    for time, text in (("19:00", "Created since then"), ("19:01", "nothing to undo")):
+    for time, text in (("19:00", "will be disabled"), ("19:01", "nothing to undo")):
         assert text in (await browser.get(UNDO, params={"name": INTRUDER.name, "since": f"2026-11-23T{time}"})).text
 
 
 async def test_a_key_that_still_works_can_be_revoked_first(browser: httpx.AsyncClient, clock: Clock) -> None:
     assert "still has access" not in (await preview(browser, clock())).text
     await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
-    assert "key ci still has access, and can make further changes. Revoke this key" in text_of(
-        await preview(browser, clock())
-    )
+    assert "because key ci still has access. Revoke this key" in text_of(await preview(browser, clock()))
 
 
 @pytest.mark.parametrize("since", ["", "soon", "0001-01-01T00:00+14:00", "9999-12-31T23:59-12:00"])

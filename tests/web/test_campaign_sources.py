@@ -9,8 +9,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, access_event
-from tests.web.pages import figures, shorten, text_of
-from tests.web.test_clicks_pages import follow
+from tests.web.pages import figures, follow, shorten, text_of
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 
@@ -103,7 +102,7 @@ async def test_a_large_tag_has_totals_that_include_clicks_too_old_for_a_period(
     await stats.record([access_event("link1", 20, clock.at, user_agent="curl/8.0")])
     page = await browser.get(follow(await browser.get("/ui/tags/sale"), "All time"))
     assert figures(page) == {"Clicks by people": "6"}
-    assert follow(page, "/link2") == "/ui/links/link2?period=12m"
+    assert follow(page, "/link2") == "/ui/links/link2?period=all"
     assert (await browser.get("/ui/tags/sale?period=all&csv=country")).status_code == 404
     assert sources(page) == [("radio", "4"), ("mail", "2"), ("tv", "0")]
     table = await browser.get(follow(page, "Clicks by campaign source"))

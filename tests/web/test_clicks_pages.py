@@ -12,7 +12,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, RETENTION, Clock, access_event
-from tests.web.pages import figures, shorten, text_of
+from tests.web.pages import figures, follow, shorten, text_of
 from tests.web.test_list_changes import hidden_fields
 from urlshortener.analytics import link_groups
 from urlshortener.analytics.access_record import day_number
@@ -57,14 +57,8 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
     assert (await campaign.get("/ui/tags/unknown")).status_code == 404
 
 
-def follow(page: httpx.Response, text: str) -> str:
-    """Return the URL of the links with this text. They must all have the same one."""
-    [url] = set(re.findall(f'<a [^>]*href="([^"]+)"[^>]*>{text}</a>', page.text))
-    return html.unescape(str(url))
-
-
 async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: httpx.AsyncClient) -> None:
-    tag_page = await campaign.get(follow(await campaign.get("/ui/tags"), "spring sale"))
+    tag_page = await campaign.get(follow(await campaign.get("/ui/tags?period=30d"), "spring sale"))
     assert figures(tag_page)["Clicks by people"] == "27"
     [action] = re.findall('<form class="actions" method="post" action="([^"]+)"', tag_page.text)
     question = await campaign.post(action, data={"all": "yes", "action": "rename_tag", "tag": "easter"})

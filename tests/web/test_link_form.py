@@ -7,8 +7,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.pages import SettingsFields, found, save, settings_form, shorten, text_of
-from tests.web.test_clicks_pages import follow
+from tests.web.pages import SettingsFields, follow, found, save, settings_form, shorten, text_of
 from urlshortener.principal import ADMIN
 
 CAMPAIGN = "utm_source=poster&utm_campaign=a+%26+b/c"

@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.pages import found, shorten, text_of
+from tests.web.pages import follow, found, shorten, text_of
 from tests.web.test_qr_codes import read_png
 from urlshortener.links import service
 
@@ -55,10 +55,13 @@ async def test_selected_links_are_changed_together(
         assert {*await found(browser, **query)} == codes
 
 
-async def test_links_remain_selected_after_a_change(browser: httpx.AsyncClient) -> None:
-    changed = await change(browser, action="disable", code=["cat1", "dog"])
+@pytest.mark.parametrize("action", ["disable", "enable", "add_tag"])
+async def test_a_change_clears_the_selection_and_offers_it_again(browser: httpx.AsyncClient, action: str) -> None:
+    checked = re.compile(r'name="code" value="(\w+)"[^>]* checked')
+    changed = await change(browser, action=action, tag="new", code=["cat1", "dog"])
     page = await browser.get(changed.headers["Location"])
-    assert set(re.findall(r'name="code" value="(\w+)"[^>]* checked', page.text)) == {"cat1", "dog"}
+    assert not checked.search(page.text)
+    assert set(checked.findall((await browser.get(follow(page, "Select again"))).text)) == {"cat1", "dog"}
 
 
 async def test_enabling_counts_and_undoes_only_the_links_that_were_disabled(browser: httpx.AsyncClient) -> None:

@@ -58,6 +58,14 @@ async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
     assert "Counted0" in page and "shows 2 clicks" in page
 
 
+async def test_the_hours_are_labelled_in_the_time_zone_of_the_reader(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await stats.record([access_event("cat", 0, clock.at)])  # at 10:00 UTC
+    browser.cookies["timezone"] = "Asia/Kolkata"
+    assert "16:30 22:30 04:30 10:30 now" in text_of(await browser.get("/ui/live"))
+
+
 async def test_the_hours_include_all_spaces(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, sessions: Sessions, clock: Clock
 ) -> None:

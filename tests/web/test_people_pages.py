@@ -343,8 +343,16 @@ async def test_only_wrong_current_passwords_count_as_failed_sign_ins(
 
 async def test_the_holder_of_the_api_key_has_no_password_to_change(browser: httpx.AsyncClient) -> None:
     page = await browser.post("/ui/account", data={"current": "", "password": PASSWORD})
-    assert "there is none to change" in text_of(page)
+    assert "Create my account" in text_of(page)
     assert 'type="password"' not in page.text
+
+
+async def test_the_holder_of_the_api_key_creates_an_account_without_copying_a_link(browser: httpx.AsyncClient) -> None:
+    form = {"email": ANA, "role": "admin", "own": "yes"}
+    invitation = (await browser.post("/ui/people", data=form)).headers["Location"]
+    page = await browser.post(invitation, data={"password": PASSWORD}, follow_redirects=True)
+    assert f"Admin · {ANA}" in text_of(page)
+    assert "Send this link to" in (await browser.post("/ui/people", data=form)).text  # it may be somebody else's
 
 
 @pytest.mark.parametrize(

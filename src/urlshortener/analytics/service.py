@@ -120,11 +120,12 @@ class AnalyticsService:
         names = [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
         return sum(stats.access_count for stats in (await self.period_stats_of(names, period)).values())
 
-    async def hourly_clicks_of_all_spaces(self) -> Sequence[int]:
-        """Return the clicks on the links of all spaces in each hour of the last day, including those of bots."""
+    async def hourly_clicks_of_all_spaces(self) -> Sequence[tuple[datetime, int]]:
+        """Return the start of each hour of the last day, and the clicks on the links of all spaces, including bots."""
         now, names = self.calendar.now(), [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
         found = [await self.series(name, "hour", None, now, self.calendar.zone) for name in names]
-        return [sum(count for _, count in hour) for hour in zip(*(each.buckets for each in found), strict=True)]
+        hours = zip(*(each.buckets for each in found), strict=True)
+        return [(hour[0][0], sum(count for _, count in hour)) for hour in hours]
 
     async def only_in(self, space: str, codes: Sequence[str]) -> Sequence[str]:
         """Return the codes whose links belong to a space."""

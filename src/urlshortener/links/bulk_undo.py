@@ -38,6 +38,7 @@ class UndoPlan:
     """How to return one link to its earlier state."""
 
     link: Link
+    first_changed_at: datetime  # by the author, since the start of the scope
     fields: Mapping[str, tuple[Any, Any]]  # the earlier and the current values, as in LinkChange
     change: Change  # sets the earlier values, except for those that are no longer valid
     needs_review: bool  # whether a part cannot be undone automatically
@@ -63,14 +64,16 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
     if history.created_by == scope.author and history.created_at >= scope.since:
         return None
     changes = [change for change in history.changes if change.changed_at >= scope.since]
+    first = min((change.changed_at for change in changes if change.changed_by == scope.author), default=scope.since)
     if history.next is not None and len(changes) == len(history.changes):  # the earlier values may be on the next page
-        return UndoPlan(link, {}, NO_CHANGE, needs_review=True)
+        return UndoPlan(link, first, {}, NO_CHANGE, needs_review=True)
     fields = _net_changes(link, changes, scope.author)
     if not fields or (link.is_deleted and "deleted_at" not in fields):
         return None
     values = {name: parse_value(name, old) for name, (old, _) in fields.items() if name != "deleted_at"}
     invalid = find_invalid_fields(values, link, now)
-    return UndoPlan(link, fields, Change(**{name: values[name] for name in values.keys() - invalid}), bool(invalid))
+    change = Change(**{name: values[name] for name in values.keys() - invalid})
+    return UndoPlan(link, first, fields, change, needs_review=bool(invalid))
 
 
 def _net_changes(link: Link, changes: Sequence[LinkChange], author: str) -> dict[str, tuple[Any, Any]]:

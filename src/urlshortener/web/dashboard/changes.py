@@ -152,8 +152,7 @@ class ChangePages:
         count = (await self._links.change_many(principal, codes, change, own_hosts)).count
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
-        selected = () if change.restore else codes  # otherwise, the next "Delete" would include the restored links
-        return _finished(view, form["action"], count if toggled is None else len(toggled), selected, toggled or ())
+        return _finished(view, form["action"], count if toggled is None else len(toggled), codes, toggled or ())
 
     async def _toggled_codes(
         self, principal: Principal, codes: Sequence[str], change: BulkChange
@@ -278,11 +277,14 @@ async def _step(
 
 
 def _finished(
-    view: ListView, action: str, count: int, selected: Sequence[str] = (), toggled: Sequence[str] = ()
+    view: ListView, action: str, count: int, codes: Sequence[str] = (), toggled: Sequence[str] = ()
 ) -> Response:
-    """Return to the list. The links in `selected` remain selected, and "Undo" reverts those in `toggled`."""
-    selected = [code for code in selected if code not in toggled]  # keeps the URL short
-    return redirect(view.url_of(HOME, done=action, count=count, selected=selected, toggled=toggled))
+    """Return to the list. It offers to select the links in `codes` again, and "Undo" reverts those in `toggled`.
+
+    If they stayed selected, the next action could include them unnoticed.
+    """
+    changed = [code for code in codes if code not in toggled]  # keeps the URL short
+    return redirect(view.url_of(HOME, done=action, count=count, changed=changed, toggled=toggled))
 
 
 def _day(text: str) -> str:

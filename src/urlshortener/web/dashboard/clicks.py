@@ -234,9 +234,11 @@ class ClicksReader:
             self._read_all_time(subject),
             self._top_links(view, subject, period),
         )
-        first_day = self._first_day_of_graph(view)
+        first_day = self._first_day_of_graph(view, subject)
         is_shortened = period.start < first_day
-        has_only_months = bool(view.all_time_start) and max(period.start, first_day) < self._calendar.first_single_day
+        has_only_months = (
+            _reads_months(view, subject) and max(period.start, first_day) < self._calendar.first_single_day
+        )
         is_by_month = has_only_months or len(series.buckets) > _MAX_POINTS
         return Clicks(
             all_time,
@@ -279,11 +281,11 @@ class ClicksReader:
             return {**clicks, **dict.fromkeys(sorted(group.codes.difference(clicks)), 0)} if is_small else clicks
         return await self._analytics.top_links(period, MAX_RANKED_LINKS)
 
-    def _first_day_of_graph(self, view: View) -> date:
+    def _first_day_of_graph(self, view: View, subject: str | LinkGroup) -> date:
         """Return the first day that the graph can show. Earlier clicks are only kept as sums."""
         if view.value is not None:
             return self._calendar.first_single_day
-        return self._calendar.first_day if view.all_time_start else self._calendar.first_series_day
+        return self._calendar.first_day if _reads_months(view, subject) else self._calendar.first_series_day
 
     def periods(self, view: View, *, is_group: bool) -> tuple[Period, Period | None]:
         """Return the period of a view, and the one to compare it with. Raises InvalidParameter like `read`."""
@@ -316,7 +318,7 @@ class ClicksReader:
     async def _read_series(
         self, view: View, subject: str | LinkGroup, interval: Interval, period: Period, before: Period | None
     ) -> Series:
-        period = Period(max(period.start, self._first_day_of_graph(view)), period.end)
+        period = Period(max(period.start, self._first_day_of_graph(view, subject)), period.end)
         if period.start >= period.end:
             return Series([])
         if view.value is None:
@@ -337,6 +339,11 @@ async def time_limit(seconds: float) -> AsyncIterator[None]:
             yield
     except TimeoutError:
         raise Unavailable(Message("Adding up these clicks took too long. A shorter period may help.")) from None
+
+
+def _reads_months(view: View, subject: str | LinkGroup) -> bool:
+    """Whether the graph includes merged months. A single link has quarter-hours for these months instead."""
+    return view.all_time_start is not None and isinstance(subject, LinkGroup)
 
 
 def _month_before(month: Period, *, has_ended: bool) -> Period:

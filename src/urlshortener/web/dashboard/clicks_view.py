@@ -15,7 +15,7 @@ _DAY = timedelta(days=1)
 _MAX_VALUE_LENGTH = 64
 
 ALL_TIME = "all"
-"""A period that only the page of a tag has."""
+"""A period that begins when a link was created, or the first link with a tag."""
 
 PERIODS = {
     "today": Message("Today"),

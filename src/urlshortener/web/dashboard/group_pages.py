@@ -76,6 +76,7 @@ class GroupPages:
             "tags.html",
             tags=shown,
             first=first,
+            max_links_for_graph=_MAX_LINKS_FOR_GRAPH,
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
             view=view,
             dates=period and format_period(period),

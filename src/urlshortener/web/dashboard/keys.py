@@ -95,5 +95,10 @@ def _example(origin: str, secret: str, role: Role) -> str:
     """Return a command that creates a link with the key, or lists the links if the key may only read."""
     command = ["curl", f"{origin}/api/v1/urls", "-H", f"X-Api-Key: {secret}"]
     if role is not Role.VIEWER:
-        command += ["-H", "Content-Type: application/json", "-d", '{"url":"https://example.com/"}']
+        command += [
+            "-H",
+            "Content-Type: application/json",
+            "-d",
+            '{"url":"https://example.com/","title":"Example","tags":["api"]}',
+        ]
     return shlex.join(command)

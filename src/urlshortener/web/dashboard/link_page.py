@@ -2,7 +2,8 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
-from datetime import datetime, timedelta
+from dataclasses import replace
+from datetime import date, datetime, timedelta
 from typing import Any
 from urllib.parse import urlencode
 
@@ -21,7 +22,7 @@ from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.change_descriptions import describe, find_change, find_target_changes
 from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
-from urlshortener.web.dashboard.clicks_view import PERIODS, View
+from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
 from urlshortener.web.dashboard.downloads import download_clicks
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_form import (
@@ -148,7 +149,8 @@ class LinkPages:
         if is_partial(request):
             return refresh(request, part)
         days = self._clicks.available_days(is_group=False)
-        return await self._render(request, principal, link, history, "clicks", clicks=part, periods=PERIODS, days=days)
+        periods = {**PERIODS, ALL_TIME: Message("All time")} if self._has_all_time(link) else PERIODS
+        return await self._render(request, principal, link, history, "clicks", clicks=part, periods=periods, days=days)
 
     async def _show_settings(
         self,
@@ -191,9 +193,21 @@ class LinkPages:
         )
 
     def _view(self, request: Request, link: Link) -> View:
-        age = self._analytics.calendar.today - link.created_at.astimezone(self._analytics.calendar.zone).date()
+        first_day = self._first_day(link)
+        age = self._analytics.calendar.today - first_day
         period = "today" if not age else "7d" if age < timedelta(days=7) else "30d"
-        return View.read(link_url(link.code), request.query_params, period)
+        view = View.read(link_url(link.code), request.query_params, period, [*PERIODS, ALL_TIME])
+        if view.period != ALL_TIME:
+            return view
+        return replace(view, all_time_start=first_day) if self._has_all_time(link) else replace(view, period="12m")
+
+    def _first_day(self, link: Link) -> date:
+        calendar = self._analytics.calendar
+        return min(link.created_at.astimezone(calendar.zone).date(), calendar.today)
+
+    def _has_all_time(self, link: Link) -> bool:
+        """Whether the counts of all days since the link was created are still stored."""
+        return self._first_day(link) >= self._analytics.calendar.first_day
 
 
 def _tabs_for(principal: Principal) -> Mapping[str, str]:

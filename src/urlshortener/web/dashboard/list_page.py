@@ -178,6 +178,7 @@ class ListPages:
         )
         deleted = await self._find_deleted(request, principal)
         toggle = Undo.of_toggle(request.query_params, _LINKS_ON_A_PAGE)
+        changed = {*request.query_params.getlist("changed"), *toggle.codes}
         has_form = principal.has(Role.EDITOR) and not is_partial(request)
         response = await render(
             "links.html",
@@ -188,7 +189,8 @@ class ListPages:
             parameters=PARAMETERS,
             campaigns=await self._campaigns.recent(principal) if has_form else [],
             failed=failed,
-            selected=failed.codes or [*request.query_params.getlist("selected"), *toggle.codes],
+            selected=failed.codes or request.query_params.getlist("selected"),
+            changed=[link.code for link in page.links if link.code in changed],
             created=await self._find_link(request, principal, "created"),
             message=_deletion_message(deleted) if deleted else message_of(request.query_params),
             undo=Undo("restore", deleted) if deleted else toggle,

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, tzinfo
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -19,10 +19,12 @@ from urlshortener.web.dashboard.chart import HEIGHT, bars, round_up
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.live_history import SHOWN_SECONDS, LiveHistory, RecentLinks
 from urlshortener.web.dashboard.render import reader_zone, render
+from urlshortener.web.translation import local_time
 
 _KEPT_SECONDS = 0.9  # the page asks every second
 _MAX_LOOKUP_SECONDS = 0.5
 _SHOWN_HOURS = 24
+_HOURS_PER_LABEL = 6
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,12 +34,19 @@ class LiveCounts:
     at: datetime
     counted: int
     waiting: int | None
-    by_hour: Sequence[int]  # counted in the last 24 hours
+    hours: Sequence[tuple[datetime, int]]  # the start of each of the last 24 hours, and its counted clicks
     is_current: bool = True
 
     @property
     def answered(self) -> int | None:
         return None if self.waiting is None else self.counted + self.waiting
+
+    @property
+    def by_hour(self) -> Sequence[int]:
+        return [count for _, count in self.hours]
+
+    def hour_labels(self, zone: tzinfo) -> Sequence[str]:
+        return [local_time(start, zone, "HH:mm") for start, _ in self.hours[::_HOURS_PER_LABEL]]
 
 
 class LivePage:

@@ -39,7 +39,7 @@ class PeoplePages:
         return await self._page(principal, {}, saved=query.get("saved", ""), removed=query.get("removed", ""))
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Invite or remove a person, or change their role."""
+        """Invite or remove a person, or change their role. With the field `own`, open the invitation at once."""
         form = await read_form(request)
         role = Role(form["role"]) if form.get("role") in _ROLES else None
         if "remove" in form:
@@ -54,6 +54,8 @@ class PeoplePages:
             token = await self._people.invite(principal, email, role)
         except InvalidRequest as error:
             return await self._page(principal, form, error=error)
+        if "own" in form and not known:
+            return redirect(f"{INVITATION}/{token}")
         link = f"{self._public_url.of_page(request.scope)}{INVITATION}/{token}"
         invited = (
             Message("%(name)s, who keeps the role %(role)s", name=known.name, role=ROLE_NAMES[known.role])

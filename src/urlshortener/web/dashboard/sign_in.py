@@ -30,7 +30,7 @@ INVITATION = "/ui/invitation"
 
 # Without spaces, control characters and backslashes.
 _OWN_PAGE = re.compile(
-    r"/ui(/links/|/tags|/clicks|/import|/keys|/people|/account|/live|/health|/qr-codes|\?)[!-\[\]-~]{0,2000}"
+    r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|health|qr-codes)|\?)[!-\[\]-~]{0,2000}"
 )
 _INVALID_INVITATION = Message(
     "This invitation was used before or has expired. Sign in with your password, or ask for a new invitation."

@@ -29,6 +29,7 @@ from urlshortener.web.public_url import PublicUrl
 _DEFAULT_PERIOD = timedelta(days=1)
 _MAX_COUNTED_LINKS = 1_000
 _MAX_SHOWN_PLANS = 15
+_MAX_SHOWN_NEW_LINKS = 10
 _MAX_LISTED_FOR_REVIEW = 20
 _FIRST_YEAR, _LAST_YEAR = 2000, 9000  # such times can be converted to every time zone
 
@@ -101,6 +102,7 @@ class UndoPage:
             keys=[key for key in await self._keys.list(principal) if key.principal_name == scope.author],
             step=step,
             max_shown=_MAX_SHOWN_PLANS,
+            new_links=(await self._links.list(principal, _MAX_SHOWN_NEW_LINKS, None, scope.created_links)).links,
             created=await self._links.count(principal, scope.created_links, _MAX_COUNTED_LINKS + 1),
             max_created=_MAX_COUNTED_LINKS,
             describe=describe,

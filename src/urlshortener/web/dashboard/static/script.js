@@ -269,6 +269,8 @@ document.addEventListener("htmx:beforeSwap", (event) => {
   else if (isGet && hasUnsavedInput() && !confirmLeaving()) event.preventDefault();
   if (!isGet) keptFields.push(...unappliedFilters);
   fieldInUse = keptFields.find((field) => field === document.activeElement);
+  // An action clears the selection, unless somebody is already typing the next one.
+  if (boosted && fieldInUse?.closest("#selected")) keptFields.unshift(...document.querySelectorAll(".links :checked"));
   keptComplaint = isGet ? "" : document.getElementById("complaint").textContent; // for example, about an ignored form
 });
 
@@ -451,7 +453,7 @@ document.addEventListener("input", (event) => {
 // ---- list of links
 
 // After an action on some links, the list keeps its position in the window.
-const LIST_ACTION_FORMS = "#selected, #restored, #undo";
+const LIST_ACTION_FORMS = "#selected, #restored, #undo, .reselect";
 const listTop = () => document.getElementById("links")?.getBoundingClientRect().top;
 let staysInList = false;
 let keptListTop;
