@@ -242,7 +242,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "what undoing this activity would change": "/ui/activity/undo?name=ana&since=2020-01-01",
         **{
             name: f"/ui/{name}"
-            for name in ("tags", "account", "people", "keys", "import", "live", "health", "qr-codes")
+            for name in ("tags", "activity", "account", "people", "keys", "import", "live", "health", "qr-codes")
         },
     }
 

@@ -336,7 +336,7 @@ def test_on_a_phone_the_actions_of_a_link_are_in_a_menu(chromium: Browser, syste
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{create_link(system)}")
         expect(page.get_by_role("button", name="Disable")).to_be_hidden()
-        page.get_by_role("button", name="Actions").click()
+        page.get_by_role("button", name="More actions").click()
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_text("This link is disabled.")).to_be_visible()
 
@@ -353,9 +353,15 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         open_menu(page, "Administration").get_by_role("link", name="Activity").click()
         page.get_by_label("Person or API key").fill("Stolen")
         page.keyboard.press("Enter")
-        page.get_by_role("link", name="Undo recent activity").click()
-        for since, text in (("2999-01-01T00:00", "There is nothing to undo"), ("2020-01-01T00:00", "deleted the link")):
-            page.get_by_label("Everything that key Stolen has done since").fill(since)
+        expect(page.get_by_role("heading", name="Activity of key Stolen")).to_be_visible()
+        page.get_by_text("Undo", exact=True).first.click()
+        _check(page)
+        page.get_by_role("link", name="Undo this and all their later actions").click()
+        for since, text in (
+            ("2999-01-01T00:00", "There is nothing to undo"),
+            ("2020-01-01T00:00", "This will be undone"),
+        ):
+            page.get_by_label("Undo everything since").fill(since)
             expect(page.get_by_text(text).first).to_be_visible()
         _check(page)
         page.get_by_role("button", name="Undo everything since Jan 1, 2020").click()
@@ -477,7 +483,7 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
             "/ui/keys",
             "/ui/account",
             "/ui/activity?name=admin",
-            "/ui/activity/undo?name=admin",
+            "/ui/activity/undo?name=admin&since=2020-01-01",
         )
         for path in (
             f"/ui/links/{code}",

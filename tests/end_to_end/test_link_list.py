@@ -103,7 +103,7 @@ def test_the_tag_of_a_similar_link_follows_its_campaign(chromium: Browser, syste
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}")
         page.get_by_role("link", name="Create a similar link").click()
-        page.get_by_role("textbox", name="Campaign name").fill("winter")
+        page.locator(".shorten").get_by_label("Campaign name").fill("winter")
         page.keyboard.press("Enter")
         page.get_by_role("link", name="Clicks and settings").click()
         expect(page.locator("main .tag")).to_have_text(["banner", "winter"] if is_tagged else ["banner"])
@@ -586,6 +586,39 @@ def test_only_actions_that_change_the_selected_links_are_offered(chromium: Brows
         expect(disable).to_be_hidden()
         rows.nth(1).get_by_role("checkbox").check()
         expect(disable).to_be_visible()
+
+
+@pytest.mark.parametrize("look", LOOKS)
+def test_the_menu_of_a_row_changes_only_its_link(chromium: Browser, system: System, look: str) -> None:
+    code, other = create_link(system), create_link(system)
+    with new_page(chromium, **LOOKS[look]) as page:
+        sign_in(page, system)
+        menu = page.locator("#row-menu")
+        page.get_by_label(f"More actions: {other}").click()
+        _check(page)
+        page.keyboard.press("Escape")
+        for action, message in (("Disable", "Disabled 1"), ("Enable", "Enabled 1"), ("Delete", f"Deleted {code}")):
+            page.get_by_label(f"More actions: {code}").click()
+            expect(menu.get_by_role("button")).to_have_count(2)
+            menu.get_by_role("button", name=action).click()
+            expect(page.get_by_text(message)).to_be_visible()
+        page.get_by_label(f"More actions: {other}").press("Enter")
+        for key in ("Tab", "Tab", "Enter"):
+            page.keyboard.press(key)
+        expect(page).to_have_url(re.compile(f"/ui/links/{other}.tab=qr"))
+
+
+def test_after_editing_a_link_the_list_returns_to_its_row(chromium: Browser, system: System) -> None:
+    codes = [create_link(system) for _ in range(20)]
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?state=active")
+        page.get_by_label(f"More actions: {codes[0]}").click()
+        page.locator("#row-menu").get_by_role("link", name="Edit").click()
+        page.get_by_role("link", name="Back to the list").click()
+        expect(page).to_have_url(re.compile("state=active"))
+        expect(page.locator(f".name > a[href$='/{codes[0]}']")).to_be_focused()
+        expect(page.locator(":focus")).to_be_in_viewport()
 
 
 def test_a_link_can_be_shared_if_the_browser_supports_it(chromium: Browser, system: System) -> None:

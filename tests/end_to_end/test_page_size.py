@@ -29,6 +29,7 @@ PAGES = (
     "/import",
     "/people",
     "/keys",
+    "/activity",
     "/activity?name=admin",
     "/activity/undo?name=admin&since=2020-01-01",
     "/health",

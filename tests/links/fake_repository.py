@@ -10,7 +10,7 @@ from uuid import uuid4
 from urlshortener.database.base import ChangeListener
 from urlshortener.errors import CodeTaken, InvalidRequest
 from urlshortener.links.bulk_change import BulkChange, TagCount
-from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
@@ -187,11 +187,11 @@ class FakeLinkRepository:
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:
         raise NotImplementedError
 
-    async def histories(self, codes: Collection[str], versions: int, *, space: str = "") -> Mapping[str, LinkHistory]:
+    async def histories(self, codes: Collection[str], limit: int, *, space: str = "") -> Mapping[str, LinkHistory]:
         raise NotImplementedError
 
     async def activity(
-        self, name: str, limit: int, before: ChangeCursor | None = None, *, space: str = ""
+        self, selection: ActivityFilter, limit: int, before: ChangeCursor | None = None, *, space: str = ""
     ) -> Sequence[ActivityEntry]:
         raise NotImplementedError
 

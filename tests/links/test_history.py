@@ -13,7 +13,7 @@ from urlshortener.database.base import Database
 from urlshortener.database.schema import link_changes
 from urlshortener.errors import InvalidBody
 from urlshortener.links.bulk_change import BulkChange
-from urlshortener.links.history import LinkChange, LinkHistory
+from urlshortener.links.history import ActivityFilter, LinkChange, LinkHistory
 from urlshortener.links.link import Change
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
@@ -71,6 +71,8 @@ async def test_the_latest_changes_of_several_links_are_read_together(store: SqlL
     for code, count in (("changed", 3), ("often", 4)):
         for number in range(count):
             await store.change(code, Change(title=str(number)), later(number), by="ben")
+    for _ in range(5):  # these raise the version, but are not changes
+        await store.change("changed", Change(title="2"), later(9))
     await store.delete("deleted", later())
     await store.purge("purged", later())
     histories = await store.histories([*codes, "other", "nobody"], 3)
@@ -147,13 +149,23 @@ async def test_a_long_history_is_read_in_pages(store: SqlLinkRepository) -> None
     assert pages == [["4", "3"], ["2", "1"], ["0"]]
 
 
-async def test_the_activity_has_the_changes_of_one_name_in_one_space(store: SqlLinkRepository) -> None:
-    await store.add_many([draft("cat"), draft("dog")])
+async def test_the_activity_has_the_changes_and_creations_in_one_space(store: SqlLinkRepository) -> None:
+    await store.add_many([draft("cat"), draft("dog", created_by="ana"), draft("fox", created_by="ana")])
     await store.change("dog", Change(title="1"), later(1), by="ana")
     await store.change("dog", Change(title="2"), later(2), by="ana")
     await store.change("cat", Change(title="3"), later(2), by="ana")
     await store.change("cat", Change(title="4"), later(3), by="ben")
-    entries = await store.activity("ana", 10)
-    assert [(entry.code, entry.change.version) for entry in entries] == [("dog", 3), ("cat", 2), ("dog", 2)]
-    assert await store.activity("ana", 1, entries[0].cursor) == [entries[1]]
-    assert await store.activity("ana", 10, space="other") == []
+
+    async def versions(selection: ActivityFilter) -> list[str]:
+        """Read one entry at a time."""
+        entries = [*await store.activity(selection, 1)]
+        while page := await store.activity(selection, 1, entries[-1].cursor):
+            entries += page
+        assert entries == await store.activity(selection, 10)
+        return [f"{entry.code}{entry.change.version}" for entry in entries]
+
+    assert await versions(ActivityFilter()) == ["cat3", "dog3", "cat2", "dog2", "fox1", "dog1", "cat1"]
+    assert await versions(ActivityFilter("ana")) == ["dog3", "cat2", "dog2", "fox1", "dog1"]
+    assert await versions(ActivityFilter("ana", later(2))) == ["dog3", "cat2"]
+    assert await versions(ActivityFilter("ana", only_latest=True)) == ["dog3", "cat2", "fox1"]
+    assert await store.activity(ActivityFilter(), 10, space="other") == []

@@ -28,7 +28,7 @@ NO_HOSTS = OwnHosts((), ())
 
 async def press(browser: httpx.AsyncClient, page: httpx.Response, label: str) -> httpx.Response:
     """Send the form with this button."""
-    [(action, content)] = re.findall(rf'<form method="post" action="([^"]+)"(.*>){label}</button>', page.text)
+    [(action, content)] = set(re.findall(rf'<form method="post" action="([^"]+)"(.*>){label}</button>', page.text))
     fields = dict(re.findall(r'name="(\w+)" value="([^"]*)"', content))
     return await browser.post(html.unescape(action), data=fields, follow_redirects=True)
 
@@ -48,13 +48,31 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     assert follow(removed, "Activity") == url
 
     page = await browser.get(url)
-    assert f"cat {ANA} changed the target from https://example.com/ to https://evil.example/" in text_of(page)
+    assert f"cat current target {ANA} changed the target from https://example.com/ to https://evil.example/" in text_of(
+        page
+    )
     assert "Undo this change to cat" in text_of(page)
-    assert "Recently created links bird" in text_of(page)
+    assert f"bird {ANA} created the link https://example.com/" in text_of(page)
     assert "Mine" not in page.text
     assert "Restore dog" in (await browser.get(follow(page, r"dog \(deleted\)"))).text
     created = httpx.URL(follow(page, "Show all their links"))
     assert await found(browser, **created.params) == ["bird"]
+
+
+async def test_without_a_name_the_activity_of_everybody_is_shown(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    assert "it appears here" in (await browser.get("/ui/activity")).text
+    await shorten(browser, "https://example.com/", code="cat")
+    clock.advance(seconds=5)
+    await links.service.update(INTRUDER, "cat", Change(enabled=False), NO_HOSTS)
+    page = await browser.get("/ui/activity")
+    assert re.findall(r"(10:00:0\d) cat disabled (admin|key ci) (\w+)", text_of(page)) == [
+        ("10:00:05", "key ci", "disabled"),
+        ("10:00:00", "admin", "created"),
+    ]
+    assert "created the link" not in (await browser.get(follow(page, "key ci"))).text
+    assert "cat undone" in text_of(await press(browser, page, "Undo this change to cat"))
 
 
 async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncClient, people: People) -> None:
@@ -72,7 +90,7 @@ async def test_deleted_and_disabled_links_can_be_brought_back(browser: httpx.Asy
     page = await browser.get("/ui/activity?name=admin")
     await press(browser, page, "Restore dog")
     text = text_of(await press(browser, page, "Undo this change to cat"))
-    assert "has been restored since then" in text and "This change has been undone." in text
+    assert "dog undone admin deleted" in text and "cat undone admin disabled" in text
     assert sorted(await found(browser, state="active")) == ["cat", "dog"]
 
 
@@ -108,7 +126,7 @@ async def test_undo_never_restores_a_url_that_the_same_name_has_set(
         )
         assert getattr(await links.service.get(ADMIN, "cat"), field) == url
     assert (await links.service.get(ADMIN, "cat")).title == "https://example.com/good"
-    assert text_of(page).count("This change has been undone.") == 1
+    assert text_of(page).count("cat undone") == 1
 
 
 async def test_undo_keeps_tags_that_were_added_later(browser: httpx.AsyncClient, links: Links) -> None:
@@ -132,7 +150,7 @@ async def test_a_date_that_cannot_be_restored_does_not_prevent_the_rest(
         await links.service.update(ADMIN, "cat", Change(expires_at=clock.at + timedelta(hours=1)), NO_HOSTS)
     page = await press(browser, await browser.get("/ui/activity?name=ci"), "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
-    assert "Part of this change must be undone manually." in page.text and "has been undone" not in page.text
+    assert "Part of this change must be undone manually." in page.text and "cat undone" not in text_of(page)
 
 
 async def test_a_deleted_link_can_be_restored_with_its_earlier_target(browser: httpx.AsyncClient, links: Links) -> None:
@@ -185,7 +203,7 @@ async def test_restoring_can_remove_an_intruders_expired_url(browser: httpx.Asyn
 async def test_there_is_a_warning_if_many_changes_hide_the_earlier_target(
     browser: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch, titles: str
 ) -> None:
-    monkeypatch.setattr(service, "_RECENT_VERSIONS", 3)
+    monkeypatch.setattr(service, "_RECENT_CHANGES", 3)
     await shorten(browser, "https://example.com/", code="cat")
     changes = [
         *(Change(title=title) for title in "abc"),
@@ -204,7 +222,7 @@ async def test_a_link_is_not_restored_if_it_has_changed_since_the_page_was_shown
     await shorten(browser, "https://example.com/", code="cat")
     await links.service.delete(INTRUDER, "cat")
     page = await browser.get("/ui/activity?name=ci")
-    assert "Target: https://example.com/" in text_of(page) and "The key has been revoked." in page.text
+    assert "Target: https://example.com/" in text_of(page) and "This key no longer works." in page.text
     await links.service.restore(INTRUDER, "cat", Change(target="https://evil.example/"), NO_HOSTS)
     await links.service.delete(INTRUDER, "cat")
     assert "The link has changed since you loaded" in (await press(browser, page, "Restore cat")).text
@@ -271,7 +289,7 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
     repaired = text_of(await browser.get("/ui/activity?name=admin"))
-    assert "This change has been undone." in repaired and repaired.count("Review and restore") == 1
+    assert "cat undone" in repaired and repaired.count("Review and restore") == 1
 
 
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
@@ -279,12 +297,12 @@ async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", url="https://example.com/good")
-    for number in range(16):  # one more than fit on a page
+    for number in range(21):  # one more than fit on a page
         change = Change(target=f"https://evil.example/{number}")
         await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
     first = await browser.get("/ui/activity?name=ci")
     assert "Undo this change" not in first.text
-    assert text_of(first).count("key ci also set the old target.") == 15
+    assert text_of(first).count("it may also come from key ci.") == 20
     second = await browser.get(follow(first, "Earlier changes"))
     repaired = await press(browser, second, "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/good"

@@ -11,12 +11,13 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.pages import found, text_of
+from tests.web.pages import follow, found, text_of
 from tests.web.test_activity_page import INTRUDER, NO_HOSTS
 from tests.web.test_people_pages import sign_in
 from urlshortener.accounts.people import People
 from urlshortener.links import bulk_undo, service
 from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.bulk_undo import BulkUndo, UndoScope
 from urlshortener.links.link import NO_CHANGE, Change, Link
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
@@ -67,11 +68,13 @@ async def test_everything_since_a_chosen_action_is_undone(
     await links.service.delete(INTRUDER, "dog")
     await links.service.create(INTRUDER, NewLink(EVIL, "bird"), NO_HOSTS)
 
-    urls = re.findall(r'href="([^"]*)">Undo everything since then', (await browser.get("/ui/activity?name=ci")).text)
-    page = await browser.get(html.unescape(urls[-2]))
+    urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
+    page = await browser.get(html.unescape(urls[3]))
     assert f"cat key ci changed the target from {GOOD}new to {EVIL}" in text_of(page)
-    assert "dog (deleted) key ci deleted the link" in text_of(page)
-    assert f"These new links will be disabled bird {EVIL}" in text_of(page)
+    assert f"dog (deleted) key ci changed the target from {GOOD} to {EVIL} deleted the link" in text_of(page)
+    assert f"bird key ci created the link {EVIL}" in text_of(page)
+    assert f"changed the target from {GOOD} to {GOOD}new" in text_of(page).partition("will be kept")[2]
+    assert "since=2026-11-23T10%3A01%3A00" in follow(page, "Undo this too")
     assert await state_of(links, "cat", "dog") != before
 
     assert "Undid the changes to 2 links. Disabled 1 link." in text_of(await confirm(browser, page))
@@ -138,58 +141,130 @@ async def test_new_links_are_neither_restored_nor_enabled(
     assert await found(browser) == await found(browser, state="disabled") == ["dog"]
 
 
+@pytest.mark.parametrize("limit", ["_LINKS_IN_A_STEP", "_MAX_CHANGES"])
 async def test_many_links_are_changed_in_several_steps(
-    browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch
+    browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch, limit: str
 ) -> None:
-    monkeypatch.setattr(bulk_undo, "_CHANGES_IN_A_STEP", 3)
-    monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
+    monkeypatch.setattr(bulk_undo, limit, 3)
     old, new = [f"old{number}" for number in range(7)], [f"new{number}" for number in range(5)]
     since = await create(links, clock, *old)
     await create(links, clock, *new, by=INTRUDER)
     for change in (BulkChange(enabled=False), BulkChange(delete=True)):
         await links.service.change_many(INTRUDER, old, change, NO_HOSTS)
     page = await preview(browser, since)
-    assert "They will be undone too." in page.text
+    assert "The others will be undone too." in page.text
     assert "Undid the changes to 7 links. Disabled 5 links." in text_of(await confirm(browser, page))
     assert sorted(await found(browser, state="active")) == old
     assert sorted(await found(browser, state="disabled")) == new
 
 
-async def test_links_that_cannot_be_restored_are_listed(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
-    await create(links, clock, "ended", "deleted", "flooded", "refused", "cat")
-    for code in ("ended", "deleted"):
-        await links.service.update(ADMIN, code, Change(expires_at=clock() + timedelta(hours=1)), NO_HOSTS)
-    await links.service.update(ADMIN, "refused", Change(target=str(browser.base_url.join("/cat"))), NO_HOSTS)
-    clock.advance(minutes=1)
-    since = clock()
-    for code in ("ended", "deleted", "flooded", "refused", "cat"):
-        await links.service.update(INTRUDER, code, Change(target=EVIL, expires_at=None), NO_HOSTS)
-    await links.service.delete(INTRUDER, "deleted")
-    for number in range(100):
-        await links.service.update(INTRUDER, "flooded", Change(title=str(number)), NO_HOSTS)
-    clock.advance(hours=2)
-
-    page = await confirm(browser, await preview(browser, since))
-    assert "Undid the changes to 1 link." in text_of(page)
-    for entry in (f"ended Target: {GOOD}", "deleted (deleted)", f"flooded Target: {EVIL}", f"refused Target: {EVIL}"):
-        assert entry in text_of(page)
-
-
-async def test_the_default_is_the_last_day_and_typed_times_are_in_the_readers_zone(
+async def test_a_new_link_that_the_admin_has_enabled_again_stays_enabled(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
+    since = clock()
+    await create(links, clock, "cat", "dog", by=INTRUDER)
+    await confirm(browser, await preview(browser, since))
+    assert "There is nothing to undo" in (await preview(browser, since)).text
+    for principal, code in ((ADMIN, "cat"), (INTRUDER, "dog")):
+        await links.service.update(principal, code, Change(enabled=True), NO_HOSTS)
+    await confirm(browser, await preview(browser, since))
+    assert await found(browser, state="active") == ["cat"]
+
+
+async def test_a_time_that_was_too_late_can_be_corrected(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    times = [await create(links, clock, "cat")]
+    for number in "12":
+        await links.service.update(INTRUDER, "cat", Change(EVIL + number, title=number), NO_HOSTS)
+        clock.advance(days=1)
+        times.append(clock())
+    for since, expected in ((times[1], (f"{EVIL}1", "1")), (times[0], (GOOD, None))):
+        await confirm(browser, await preview(browser, since))
+        link = await links.service.get(ADMIN, "cat")
+        assert (link.target, link.title) == expected
+
+
+async def test_a_second_key_cannot_hide_a_change(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    since, second = await create(links, clock, "cat"), replace(INTRUDER, name="key second")
+    for principal in (INTRUDER, second):
+        await links.service.update(principal, "cat", Change(EVIL + principal.name[4:]), NO_HOSTS)
+    assert f"cat Target: {EVIL}second" in text_of(await confirm(browser, await preview(browser, since)))
+    for principal in (second, INTRUDER):
+        await confirm(browser, await preview(browser, since, principal.name))
+    assert (await links.service.get(ADMIN, "cat")).target == GOOD
+
+
+@pytest.mark.parametrize(("changes", "target", "is_enabled"), [(0, GOOD, True), (8, GOOD, True), (20, EVIL, False)])
+async def test_many_requests_cannot_keep_a_link_hijacked(
+    browser: httpx.AsyncClient,
+    links: Links,
+    clock: Clock,
+    monkeypatch: pytest.MonkeyPatch,
+    changes: int,
+    target: str,
+    is_enabled: bool,
+) -> None:
+    monkeypatch.setattr(service, "_RECENT_CHANGES", 3)
+    monkeypatch.setattr(bulk_undo, "_CHANGES_IN_A_PAGE", 3)
+    monkeypatch.setattr(bulk_undo, "_MAX_CHANGES", 12)
+    since = await create(links, clock, "cat")
+    for number in range(21):  # most of these requests change nothing
+        await links.service.update(INTRUDER, "cat", Change(EVIL, title=str(min(number, changes))), NO_HOSTS)
+    page = await confirm(browser, await preview(browser, since))
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.target, link.enabled, "Check these links" in page.text) == (target, is_enabled, not is_enabled)
+
+
+async def test_links_that_cannot_be_restored_are_listed(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    codes, own_url = ("ended", "deleted", "refused", "partly", "revived", "cat"), str(browser.base_url.join("/cat"))
+    await create(links, clock, *codes)
+    for code in ("ended", "deleted"):
+        await links.service.update(ADMIN, code, Change(expires_at=clock() + timedelta(hours=1)), NO_HOSTS)
+    for code in ("refused", "revived"):
+        await links.service.update(ADMIN, code, Change(target=own_url), NO_HOSTS)
+    await links.service.update(ADMIN, "partly", Change(expired_url=own_url), NO_HOSTS)
+    await links.service.delete(ADMIN, "revived")
+    clock.advance(minutes=1)
+    since = clock()
+    await links.service.restore(INTRUDER, "revived", NO_CHANGE, NO_HOSTS)
+    for code in codes:
+        await links.service.update(INTRUDER, code, Change(EVIL, None, expired_url=None), NO_HOSTS)
+    await links.service.delete(INTRUDER, "deleted")
+    clock.advance(hours=2)
+
+    text = text_of(await confirm(browser, await preview(browser, since)))
+    assert "Undid the changes to 1 link." in text
+    assert f"ended Target: {GOOD}" in text and "deleted (deleted)" in text and "revived (deleted)" in text
+    assert f"refused disabled Target: {EVIL}" in text and f"partly disabled Target: {GOOD}" in text
+
+
+async def test_a_link_that_is_restored_in_the_meantime_still_gets_its_earlier_target(
+    links: Links, clock: Clock
+) -> None:
+    scope, undo = UndoScope(INTRUDER.name, await create(links, clock, "cat"), ADMIN), BulkUndo(links.service, clock)
+    await links.service.update(INTRUDER, "cat", Change(EVIL), NO_HOSTS)
+    await links.service.delete(INTRUDER, "cat")
+    step = await undo.plan_step(scope)
+    await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
+    assert await undo.apply(scope, step, NO_HOSTS) == []
+    assert (await links.service.get(ADMIN, "cat")).target == GOOD
+
+
+async def test_typed_times_are_in_the_readers_zone(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
     await create(links, clock, "cat", by=INTRUDER)  # at 19:00 in Tokyo
     browser.cookies["timezone"] = "Asia/Tokyo"
-    page = await browser.get(UNDO, params={"name": INTRUDER.name}, follow_redirects=True)
-    assert 'value="2026-11-22T19:01:00"' in page.text
-    for time, text in (("19:00", "will be disabled"), ("19:01", "nothing to undo")):
-        assert text in (await browser.get(UNDO, params={"name": INTRUDER.name, "since": f"2026-11-23T{time}"})).text
+    for time, text in (("19:00", "This will be undone"), ("19:01", "nothing to undo")):
+        page = await browser.get(UNDO, params={"name": INTRUDER.name, "since": f"2026-11-23T{time}"})
+        assert text in page.text and f'value="2026-11-23T{time}:00"' in page.text
 
 
 async def test_a_key_that_still_works_can_be_revoked_first(browser: httpx.AsyncClient, clock: Clock) -> None:
     assert "still has access" not in (await preview(browser, clock())).text
     await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
-    assert "because key ci still has access. Revoke this key" in text_of(await preview(browser, clock()))
+    assert "key ci still has access and can make more changes. Revoke this key" in text_of(
+        await preview(browser, clock())
+    )
 
 
 @pytest.mark.parametrize("since", ["", "soon", "0001-01-01T00:00+14:00", "9999-12-31T23:59-12:00"])

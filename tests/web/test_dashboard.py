@@ -167,6 +167,12 @@ async def test_a_full_list_has_at_most_60_kb(browser: httpx.AsyncClient, archive
         assert len((await browser.get("/ui", headers={"Accept-Language": language})).content) < 60_000
 
 
+async def test_a_code_is_found_as_the_list_shows_it(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a/careers", code="jobs")
+    for text in ("/jobs", "/careers", "/a/careers"):
+        assert await found(browser, q=text) == ["jobs"]
+
+
 async def test_a_search_for_a_host_name_offers_the_domain_filter(browser: httpx.AsyncClient) -> None:
     offers = {
         "Shop.example": ["shop.example"],

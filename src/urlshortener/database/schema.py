@@ -233,6 +233,7 @@ link_changes = Table(
     Column("changes", Text(), nullable=False),  # see LinkChange.fields, as JSON
     PrimaryKeyConstraint("code", "version", name="link_changes_pkey"),
     Index("link_changes_by_name", "changed_by", "changed_at", "code", "version"),
+    Index("link_changes_by_time", "changed_at", "code", "version"),
 )
 
 idempotency_keys = Table(

@@ -1,36 +1,35 @@
-"""Undoes everything that a person or an API key has done to links since some time, for example after a key was stolen.
+"""Undoes what a person or an API key (the author) has done to links after a time, for example because a key was stolen.
 
-Their earlier changes are trusted. What somebody else has changed afterwards is kept.
+Their new links are disabled. In other links, their earlier changes are trusted, and later changes by others are kept.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
-from urlshortener.errors import InvalidRequest
-from urlshortener.links.bulk_change import BulkChange, ChangedLinks
-from urlshortener.links.history import ChangeCursor, LinkChange, LinkHistory
-from urlshortener.links.link import NO_CHANGE, Change, Link
+from urlshortener.errors import InvalidRequest, NotFound
+from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.history import ActivityFilter, ChangeCursor, LinkChange, LinkHistory
+from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.reversal import find_invalid_fields, parse_value
-from urlshortener.links.selection import LinkFilter, PageCursor
+from urlshortener.links.reversal import URL_FIELDS, find_invalid_fields, parse_value
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 
-_CHANGES_IN_A_STEP = 100
+_LINKS_IN_A_STEP = 100
+_CHANGES_IN_A_PAGE = 1_000
+_MAX_CHANGES = 10_000  # that are read for one link; a step also ends after reading this many
 
 
 @dataclass(frozen=True, slots=True)
 class UndoScope:
-    """Whose actions are undone. `since` is inclusive."""
+    """Whose actions are undone, and by whom. `since` is inclusive."""
 
     author: str
     since: datetime
-
-    @property
-    def created_links(self) -> LinkFilter:
-        return LinkFilter(created_by=self.author, created_after=self.since)
+    admin: Principal
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,14 +37,11 @@ class UndoPlan:
     """How to return one link to its earlier state."""
 
     link: Link
-    first_changed_at: datetime  # by the author, since the start of the scope
-    fields: Mapping[str, tuple[Any, Any]]  # the earlier and the current values, as in LinkChange
-    change: Change  # sets the earlier values, except for those that are no longer valid
-    needs_review: bool  # whether a part cannot be undone automatically
-
-    @property
-    def is_deleted_afterwards(self) -> bool:
-        return self.link.is_deleted != ("deleted_at" in self.fields)
+    first_changed_at: datetime  # by the author, within the scope
+    values: Mapping[str, Any]  # the fields of Change to set
+    fields: Mapping[str, tuple[Any, Any]] = field(default_factory=dict)  # earlier and current values, as in LinkChange
+    is_new: bool = False  # whether the author has created the link within the scope
+    needs_review: bool = False  # whether a part cannot be undone automatically
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,52 +52,88 @@ class UndoStep:
     next: ChangeCursor | None
 
 
-def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime) -> UndoPlan | None:
-    """Return the plan for a link, or None if there is nothing to undo.
+class _Edit(NamedTuple):
+    by: str
+    old: Any
+    new: Any
 
-    There is no plan for a link that the author has created since then, or that somebody else has deleted.
-    """
+
+def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime) -> UndoPlan | None:
+    """Return the plan for a link, or None if there is nothing to undo. A link that others have deleted has no plan."""
+    changes = [change for change in reversed(history.changes) if change.changed_at >= scope.since]
+    edits = _edits_by_field(changes)
     if history.created_by == scope.author and history.created_at >= scope.since:
-        return None
-    changes = [change for change in history.changes if change.changed_at >= scope.since]
-    first = min((change.changed_at for change in changes if change.changed_by == scope.author), default=scope.since)
-    if history.next is not None and len(changes) == len(history.changes):  # the earlier values may be on the next page
-        return UndoPlan(link, first, {}, NO_CHANGE, needs_review=True)
-    fields = _net_changes(link, changes, scope.author)
-    if not fields or (link.is_deleted and "deleted_at" not in fields):
+        last_edits = edits.get(("enabled", ""), [])[-1:]
+        is_approved = any(edit.by == scope.admin.name != scope.author for edit in last_edits)
+        is_live = link.enabled and not link.is_deleted
+        return UndoPlan(link, link.created_at, {}, is_new=True) if is_live and not is_approved else None
+    first = next((change.changed_at for change in changes if change.changed_by == scope.author), scope.since)
+    if not _reaches(history, scope.since):  # the earlier target is unknown
+        return UndoPlan(link, first, {"enabled": False}, needs_review=True)
+    edits = {key: each for key, each in edits.items() if any(edit.by == scope.author for edit in each)}
+    fields = _net_changes(link, edits, scope.author)
+    # Another name may belong to the same intruder, so the admin has to decide whether its URL is right.
+    latest_url_edits = (edits[name, ""][-1] for name in URL_FIELDS.difference(fields) if (name, "") in edits)
+    has_unknown_url = any(edit.by not in (scope.author, scope.admin.name) for edit in latest_url_edits)
+    if not (fields or has_unknown_url) or (link.is_deleted and "deleted_at" not in fields):
         return None
     values = {name: parse_value(name, old) for name, (old, _) in fields.items() if name != "deleted_at"}
     invalid = find_invalid_fields(values, link, now)
-    change = Change(**{name: values[name] for name in values.keys() - invalid})
-    return UndoPlan(link, first, fields, change, needs_review=bool(invalid))
+    valid = {name: value for name, value in values.items() if name not in invalid}
+    return UndoPlan(link, first, valid, fields, needs_review=has_unknown_url or bool(invalid))
 
 
-def _net_changes(link: Link, changes: Sequence[LinkChange], author: str) -> dict[str, tuple[Any, Any]]:
-    """Combine the changes that the author has made to each field after anybody else. `changes` are newest first."""
-    parts: dict[tuple[str, str], tuple[Any, Any]] = {}
-    changed_by_others = set()
+def _reaches(history: LinkHistory, since: datetime) -> bool:
+    """Whether a page of a history has all changes since this time."""
+    return history.next is None or history.changes[-1].changed_at < since
+
+
+def _edits_by_field(changes: Sequence[LinkChange]) -> Mapping[tuple[str, str], Sequence[_Edit]]:
+    """Group changes by field and tag. Each tag is treated as a field that is true or false, and so is `deleted_at`."""
+    edits = defaultdict(list)
     for change in changes:
-        for key, old, new in _parts_of(change):
-            if change.changed_by != author:
-                changed_by_others.add(key)
-            elif key not in changed_by_others:
-                parts[key] = old, parts.get(key, (old, new))[1]
-    fields = {name: (old, new) for (name, _), (old, new) in parts.items() if name != "tags" and old != new}
-    had_tag = dict.fromkeys(link.tags, True) | {tag: old for (name, tag), (old, _) in parts.items() if name == "tags"}
-    if (tags := tuple(sorted(filter(had_tag.get, had_tag)))) != tuple(sorted(link.tags)):
-        fields["tags"] = tags, link.tags
-    return fields
+        for name, (old, new) in change.fields.items():
+            if name == "tags":
+                for tag in set(old).symmetric_difference(new):
+                    edits[name, tag].append(_Edit(change.changed_by, tag in old, tag in new))
+            elif name == "deleted_at":
+                edits[name, ""].append(_Edit(change.changed_by, bool(old), bool(new)))
+            else:
+                edits[name, ""].append(_Edit(change.changed_by, old, new))
+    return edits
 
 
-def _parts_of(change: LinkChange) -> Iterator[tuple[tuple[str, str], Any, Any]]:
-    """Return a key and the old and new value for each field. Each tag counts as a field that is true or false."""
-    for name, (old, new) in change.fields.items():
+def _net_changes(
+    link: Link, edits: Mapping[tuple[str, str], Sequence[_Edit]], author: str
+) -> dict[str, tuple[Any, Any]]:
+    """Return the last trusted value and the current value of each field in which they differ."""
+    fields, has_tag = {}, dict.fromkeys(link.tags, True)
+    for (name, tag), each in edits.items():
+        trusted = _last_trusted_value(each, author)
         if name == "tags":
-            yield from (((name, tag), tag in old, tag in new) for tag in set(old).symmetric_difference(new))
-        elif name == "deleted_at":
-            yield (name, ""), bool(old), bool(new)
-        else:
-            yield (name, ""), old, new
+            has_tag[tag] = trusted
+        elif trusted != each[-1].new:
+            fields[name] = trusted, each[-1].new
+    tags = tuple(sorted(filter(has_tag.get, has_tag)))
+    return fields if set(tags) == set(link.tags) else {**fields, "tags": (tags, link.tags)}
+
+
+def _last_trusted_value(edits: Sequence[_Edit], author: str) -> Any:
+    """Return the value that somebody else has set last, or the value before these edits, which are oldest first.
+
+    An earlier undo, with a later start or for another name, may have returned to a text that the author had introduced.
+    That does not make the text trusted. It only cancels the edits in between.
+    """
+    value = edits[0].old
+    trusted = {value}
+    value_before: dict[str, Any] = {}  # for each text that the author has introduced
+    for by, _, new in edits:
+        if by != author:
+            value = value_before.get(new, new)
+            trusted.add(value)
+        elif isinstance(new, str) and new not in trusted:
+            value_before[new] = value
+    return value
 
 
 class BulkUndo:
@@ -111,37 +143,70 @@ class BulkUndo:
         self._links = links
         self._now = now
 
-    async def plan_step(self, principal: Principal, scope: UndoScope, before: ChangeCursor | None = None) -> UndoStep:
-        """Return the plans for the links of the next 100 changes, newest first. Nothing is changed."""
-        found = await self._links.activity(principal, scope.author, _CHANGES_IN_A_STEP + 1, before)
-        entries = [entry for entry in found if entry.change.changed_at >= scope.since]
-        codes = dict.fromkeys(entry.code for entry in entries[:_CHANGES_IN_A_STEP])
-        links, histories = await self._links.get_many(principal, codes), await self._links.histories(principal, codes)
-        known = (code for code in codes if code in links and code in histories)
-        plans = filter(None, (plan_undo(links[code], histories[code], scope, self._now()) for code in known))
-        return UndoStep(list(plans), entries[-2].cursor if len(entries) > _CHANGES_IN_A_STEP else None)
+    async def plan_step(self, scope: UndoScope, before: ChangeCursor | None = None) -> UndoStep:
+        """Return the plans for up to 100 links, in the order of the author's last action, newest first."""
+        selection = ActivityFilter(scope.author, scope.since, only_latest=True)
+        entries = await self._links.activity(scope.admin, selection, _LINKS_IN_A_STEP + 1, before)
+        codes = [entry.code for entry in entries[:_LINKS_IN_A_STEP]]
+        links = await self._links.get_many(scope.admin, codes)
+        histories = await self._links.histories(scope.admin, codes)
+        plans, read = list[UndoPlan](), 0
+        for position, entry in enumerate(entries):
+            if position == _LINKS_IN_A_STEP or read >= _MAX_CHANGES:
+                return UndoStep(plans, entries[position - 1].cursor)
+            if entry.code in links and entry.code in histories:  # otherwise, it has just been purged
+                history = await self._complete(scope, entry.code, histories[entry.code])
+                read += len(history.changes)
+                plans += filter(None, [plan_undo(links[entry.code], history, scope, self._now())])
+        return UndoStep(plans, None)
 
-    async def apply(self, principal: Principal, plan: UndoPlan, own_hosts: OwnHosts) -> bool:
-        """Change a link. Return whether everything was undone. An old value may be refused, such as a blocked URL."""
-        code = plan.link.code
+    async def _complete(self, scope: UndoScope, code: str, history: LinkHistory) -> LinkHistory:
+        """Add earlier pages to a history, until it reaches the start of the scope."""
+        while not _reaches(history, scope.since) and len(history.changes) < _MAX_CHANGES:
+            page = await self._links.history(scope.admin, code, _CHANGES_IN_A_PAGE, history.next)
+            history = replace(page, changes=[*history.changes, *page.changes])
+        return history
+
+    async def apply(self, scope: UndoScope, step: UndoStep, own_hosts: OwnHosts) -> Sequence[str]:
+        """Change the links of a step. Return the codes of those that need a review.
+
+        An earlier value may be refused, such as a blocked domain. If it is a URL, the link is disabled instead.
+        """
+        if new := [plan.link.code for plan in step.plans if plan.is_new]:
+            await self._links.change_many(scope.admin, new, BulkChange(enabled=False), own_hosts)
+        plans = (plan for plan in step.plans if not plan.is_new)
+        return [plan.link.code for plan in plans if not await self._apply(scope.admin, plan, own_hosts)]
+
+    async def _apply(self, admin: Principal, plan: UndoPlan, own_hosts: OwnHosts) -> bool:
+        link = plan.link
         try:
-            if plan.link.is_deleted:
-                if plan.needs_review:  # for example, it would be restored without its end
+            if link.is_deleted:
+                if plan.needs_review:  # for example, it would be restored without its expiry date
                     return False
-                await self._links.restore(principal, code, plan.change, own_hosts)
-                return True
-            if plan.change != NO_CHANGE:
-                await self._links.update(principal, code, plan.change, own_hosts)
-            if plan.is_deleted_afterwards:
-                await self._links.delete(principal, code)
+                link = await self._links.restore(admin, link.code, Change(**plan.values), own_hosts)
+            # `restore` changes nothing if somebody else has just restored the link.
+            values = {name: value for name, value in plan.values.items() if value != getattr(link, name)}
+            is_complete = await self._update(admin, link.code, values, own_hosts)
+            if "deleted_at" in plan.fields and not plan.link.is_deleted:
+                await self._links.delete(admin, link.code)
         except InvalidRequest:
             return False
-        return not plan.needs_review
+        return is_complete and not plan.needs_review
 
-    async def disable_created(
-        self, principal: Principal, scope: UndoScope, own_hosts: OwnHosts, after: PageCursor | None = None
-    ) -> ChangedLinks:
-        """Disable up to 1,000 of the links that the author has created since then."""
-        return await self._links.change_many(
-            principal, scope.created_links, BulkChange(enabled=False), own_hosts, after
-        )
+    async def _update(self, admin: Principal, code: str, values: Mapping[str, Any], own_hosts: OwnHosts) -> bool:
+        """Set as many of the values as possible. Return whether all were accepted."""
+        if not values or await self._try_update(admin, code, values, own_hosts):
+            return True
+        refused = {name for name in values if not await self._try_update(admin, code, {name: values[name]}, own_hosts)}
+        if refused & URL_FIELDS:
+            await self._links.update(admin, code, Change(enabled=False), own_hosts)
+        return not refused
+
+    async def _try_update(self, admin: Principal, code: str, values: Mapping[str, Any], own_hosts: OwnHosts) -> bool:
+        try:
+            await self._links.update(admin, code, Change(**values), own_hosts)
+        except NotFound:
+            raise
+        except InvalidRequest:
+            return False
+        return True

@@ -40,11 +40,19 @@ class ChangeCursor(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
+class ActivityFilter:
+    """Selects changes and creations. Fields without a value do not restrict the selection."""
+
+    name: str | None = None  # of a principal
+    since: datetime | None = None
+    only_latest: bool = False  # of each link, only the latest entry with this name
+
+
+@dataclass(frozen=True, slots=True)
 class ActivityEntry:
-    """A change, and the link that it belongs to."""
+    """A change of a link, or its creation. A creation has version 1, no fields, and no name if that is unknown."""
 
     code: str
-    is_link_deleted: bool
     change: LinkChange
 
     @property

@@ -8,7 +8,7 @@ from typing import Protocol
 from urlshortener.database.base import ChangeListener
 from urlshortener.errors import InvalidRequest
 from urlshortener.links.bulk_change import BulkChange, TagCount
-from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import NO_CHANGE, Change, ClickTotal, Draft, Link
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.tags import TagSummary
@@ -138,17 +138,14 @@ class LinkRepository(Protocol):
         """
         ...
 
-    async def histories(self, codes: Collection[str], versions: int, *, space: str = "") -> Mapping[str, LinkHistory]:
-        """Read the changes in the latest `versions` versions of several links, by code. The links may be deleted.
-
-        Links that never existed or were purged are left out. The page at `next` may turn out to be empty.
-        """
+    async def histories(self, codes: Collection[str], limit: int, *, space: str = "") -> Mapping[str, LinkHistory]:
+        """Like `history`, for several links. The result is by code, and leaves out those without a history."""
         ...
 
     async def activity(
-        self, name: str, limit: int, before: ChangeCursor | None = None, *, space: str = ""
+        self, selection: ActivityFilter, limit: int, before: ChangeCursor | None = None, *, space: str = ""
     ) -> Sequence[ActivityEntry]:
-        """Read the changes that a principal has made, newest first. Changes to deleted links are included."""
+        """Read changes and creations, newest first. Changes to deleted links are included, but not their creation."""
         ...
 
     async def find_created(

@@ -21,7 +21,7 @@ from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks, TagCount
-from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal, Draft, Link, Unchanged
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.repository import LinkRepository
@@ -45,7 +45,7 @@ _MAX_COMPARED = 100  # how many links with the same target are considered for re
 MAX_LISTED_TAGS = 1_000
 MAX_CREATED_TAGS = 1_000  # in each space; concurrent requests may exceed it slightly
 _LINKS_IN_A_STEP = 100  # validating them takes a few milliseconds
-_RECENT_VERSIONS = 100
+_RECENT_CHANGES = 100
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
 
 
@@ -332,10 +332,10 @@ class LinkService:
         return history
 
     async def histories(self, principal: Principal, codes: Collection[str]) -> Mapping[str, LinkHistory]:
-        """Return the changes in the latest 100 versions of several links, by code. Purged links are left out."""
+        """Return the latest 100 changes of several links, by code. Purged links are left out."""
         principal.require(Role.VIEWER)
         codes = list(filter(is_link_key, codes))
-        return await self._repository.histories(codes, _RECENT_VERSIONS, space=principal.space) if codes else {}
+        return await self._repository.histories(codes, _RECENT_CHANGES, space=principal.space) if codes else {}
 
     async def get_many(self, principal: Principal, codes: Collection[str]) -> Mapping[str, Link]:
         """Return the links with these codes, by code. Deleted links are included, unless they were purged."""
@@ -348,15 +348,15 @@ class LinkService:
         }
 
     async def activity(
-        self, principal: Principal, name: str, limit: int, before: ChangeCursor | None = None
+        self, principal: Principal, selection: ActivityFilter, limit: int, before: ChangeCursor | None = None
     ) -> Sequence[ActivityEntry]:
-        """Return the changes that a person or an API key has made, newest first. Only admins may read them."""
+        """Return who has created and changed links, newest first. Only admins may read them."""
         principal.require(Role.ADMIN)
-        if "\0" in name:  # PostgreSQL would reject the statement
+        if "\0" in (selection.name or ""):  # PostgreSQL would reject the statement
             return []
         with timeout_as_unavailable():
             async with asyncio.timeout(PAGE_SECONDS):
-                return await self._repository.activity(name, limit, before, space=principal.space)
+                return await self._repository.activity(selection, limit, before, space=principal.space)
 
     async def list(
         self,

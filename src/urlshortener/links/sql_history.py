@@ -5,17 +5,25 @@ from itertools import groupby
 from typing import Any
 
 import msgspec
-from sqlalchemy import Row, Select, and_, select, true, tuple_
+from sqlalchemy import Integer, Row, Select, and_, exists, func, literal_column, select, true, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.database.base import Database
 from urlshortener.database.schema import link_changes, links, without_index
-from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkChange, LinkHistory, changed_fields
+from urlshortener.links.history import (
+    ActivityEntry,
+    ActivityFilter,
+    ChangeCursor,
+    LinkChange,
+    LinkHistory,
+    changed_fields,
+)
 from urlshortener.links.link import PURGED_TARGET, Link
+from urlshortener.links.sql_selection import IS_NOT_DELETED
 
 _HISTORY_COLUMNS = links.c.created_at, links.c.created_by, *link_changes.c
 _IS_NOT_PURGED = links.c.target != PURGED_TARGET
-_FIRST_CHANGED_VERSION = 2
+_OTHER = link_changes.alias("other")
 
 _decode = msgspec.json.Decoder(dict[str, tuple[Any, Any]]).decode
 
@@ -44,56 +52,73 @@ async def read_history(
 ) -> LinkHistory | None:
     """Return the newest changes of a link, or None if the space never had this link, or it was purged."""
     rows = (await connection.execute(_history_statement(code, limit + 1, before, space))).all()
-    if not rows:
-        return None
+    return _history_of(rows, limit) if rows else None
+
+
+async def read_histories(
+    connection: AsyncConnection, database: Database, codes: Collection[str], limit: int, space: str
+) -> Mapping[str, LinkHistory]:
+    """Like `read_history`, for several links. The result is by code."""
+    newest = select(_OTHER.c.version).where(_OTHER.c.code == links.c.code).order_by(_OTHER.c.version.desc())
+    oldest_read = func.coalesce(newest.offset(limit).limit(1).correlate(links).scalar_subquery(), 0)
+    is_recent = and_(link_changes.c.code == links.c.code, link_changes.c.version >= oldest_read)
+    statement = (
+        select(links.c.code.label("link"), *_HISTORY_COLUMNS)
+        .select_from(links.outerjoin(link_changes, is_recent))
+        .where(database.any_of(links.c.code, codes), without_index(links.c.space == space), _IS_NOT_PURGED)
+        .order_by(links.c.code, link_changes.c.version.desc())
+    )
+    by_link = groupby(await connection.execute(statement), lambda row: row.link)
+    return {code: _history_of(list(rows), limit) for code, rows in by_link}
+
+
+async def read_activity(
+    connection: AsyncConnection, selection: ActivityFilter, limit: int, before: ChangeCursor | None, space: str
+) -> Sequence[ActivityEntry]:
+    """Return the newest changes and creations in a space."""
+    changes = select(link_changes).join(links, link_changes.c.code == links.c.code)
+    creations = select(
+        links.c.code,
+        literal_column("1", Integer).label("version"),
+        links.c.created_at.label("changed_at"),
+        links.c.created_by.label("changed_by"),
+        literal_column("'{}'").label("changes"),
+    ).where(IS_NOT_DELETED)
+    entries = []
+    for statement in (changes, creations):
+        selected = _select_entries(statement, selection, before).where(without_index(links.c.space == space))
+        entries += [ActivityEntry(row.code, _change_of(row)) for row in await connection.execute(selected.limit(limit))]
+    return sorted(entries, key=lambda entry: entry.cursor, reverse=True)[:limit]
+
+
+def _select_entries(
+    statement: Select[*tuple[Any, ...]], selection: ActivityFilter, before: ChangeCursor | None
+) -> Select[*tuple[Any, ...]]:
+    """Filter and sort a statement that has the columns of `link_changes`."""
+    entry = statement.selected_columns
+    if selection.name is not None:
+        statement = statement.where(entry.changed_by == selection.name)
+    if selection.since is not None:
+        statement = statement.where(entry.changed_at >= selection.since)
+    if selection.only_latest:
+        is_later = _OTHER.c.code == entry.code, _OTHER.c.version > entry.version
+        statement = statement.where(~exists().where(*is_later, without_index(_OTHER.c.changed_by == entry.changed_by)))
+    if before is not None:  # the first condition is for the indexes of `links`, which do not contain the code
+        is_before = tuple_(entry.changed_at, entry.code, entry.version) < tuple(before)
+        statement = statement.where(entry.changed_at <= before.changed_at, is_before)
+    return statement.order_by(entry.changed_at.desc(), entry.code.desc(), entry.version.desc())
+
+
+def _history_of(rows: Sequence[Row[*tuple[Any, ...]]], limit: int) -> LinkHistory:
+    """`rows` has one more row than `limit` if there is a next page."""
     changes = [_change_of(row) for row in rows[:limit] if row.version is not None]
     return LinkHistory(
         rows[0].created_at, rows[0].created_by, changes, changes[-1].version if len(rows) > limit else None
     )
 
 
-async def read_histories(
-    connection: AsyncConnection, database: Database, codes: Collection[str], versions: int, space: str
-) -> Mapping[str, LinkHistory]:
-    """Return the changes in the latest versions of several links, by code."""
-    is_recent = and_(link_changes.c.code == links.c.code, link_changes.c.version > links.c.version - versions)
-    statement = (
-        select(links.c.code.label("link"), links.c.version.label("latest"), *_HISTORY_COLUMNS)
-        .select_from(links.outerjoin(link_changes, is_recent))
-        .where(database.any_of(links.c.code, codes), without_index(links.c.space == space), _IS_NOT_PURGED)
-        .order_by(links.c.code, link_changes.c.version.desc())
-    )
-    histories = {}
-    for code, group in groupby(await connection.execute(statement), lambda row: row.link):
-        link, *_ = rows = list(group)
-        changes = [_change_of(row) for row in rows if row.version is not None]
-        oldest = link.latest - versions + 1
-        histories[code] = LinkHistory(
-            link.created_at, link.created_by, changes, oldest if oldest > _FIRST_CHANGED_VERSION else None
-        )
-    return histories
-
-
-async def read_activity(
-    connection: AsyncConnection, name: str, limit: int, before: ChangeCursor | None, space: str
-) -> Sequence[ActivityEntry]:
-    """Return the newest changes that a principal has made to the links of a space."""
-    changes = link_changes.c
-    key = changes.changed_at, changes.code, changes.version
-    statement = (
-        select(links.c.deleted_at, *changes)
-        .join_from(link_changes, links, changes.code == links.c.code)
-        .where(changes.changed_by == name, without_index(links.c.space == space))
-        .where(true() if before is None else tuple_(*key) < tuple(before))
-        .order_by(*(column.desc() for column in key))
-        .limit(limit)
-    )
-    rows = await connection.execute(statement)
-    return [ActivityEntry(row.code, row.deleted_at is not None, _change_of(row)) for row in rows]
-
-
 def _change_of(row: Row[*tuple[Any, ...]]) -> LinkChange:
-    return LinkChange(row.version, row.changed_at, row.changed_by, _decode(row.changes))
+    return LinkChange(row.version, row.changed_at, row.changed_by or "", _decode(row.changes))
 
 
 def _history_statement(code: str, limit: int, before: int | None, space: str) -> Select[*tuple[Any, ...]]:

@@ -26,7 +26,7 @@ from urlshortener.errors import CodeTaken, ExpiryInPast, Gone, InvalidRequest, I
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
 from urlshortener.links.bulk_change import BulkChange, TagCount
-from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkHistory
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
@@ -354,16 +354,16 @@ class SqlLinkRepository:
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:
         return await self._database.read(lambda connection: read_history(connection, code, limit, before, space))
 
-    async def histories(self, codes: Collection[str], versions: int, *, space: str = "") -> Mapping[str, LinkHistory]:
+    async def histories(self, codes: Collection[str], limit: int, *, space: str = "") -> Mapping[str, LinkHistory]:
         return await self._database.read_slowly(
-            lambda connection: read_histories(connection, self._database, codes, versions, space)
+            lambda connection: read_histories(connection, self._database, codes, limit, space)
         )
 
     async def activity(
-        self, name: str, limit: int, before: ChangeCursor | None = None, *, space: str = ""
+        self, selection: ActivityFilter, limit: int, before: ChangeCursor | None = None, *, space: str = ""
     ) -> Sequence[ActivityEntry]:
         return await self._database.read_slowly(
-            lambda connection: read_activity(connection, name, limit, before, space)
+            lambda connection: read_activity(connection, selection, limit, before, space)
         )
 
     async def created_tags(self, *, space: str = "") -> Sequence[str]:

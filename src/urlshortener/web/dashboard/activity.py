@@ -1,7 +1,8 @@
-"""The page "Activity": shows admins which links a person or an API key has created or changed."""
+"""The page "Activity": shows admins who has created or changed links."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from urllib.parse import urlencode
@@ -9,15 +10,14 @@ from urllib.parse import urlencode
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKeys
-from urlshortener.accounts.people import People
+from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKey, ApiKeys
+from urlshortener.accounts.people import People, Person
 from urlshortener.errors import InvalidRequest
 from urlshortener.link_key import is_link_key
-from urlshortener.links.history import ChangeCursor, LinkHistory
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import find_earlier_urls, plan_reversal
-from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -27,11 +27,28 @@ from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
-_CHANGES_ON_A_PAGE = 15
-_MAX_RECENT_LINKS = 5
+_ENTRIES_ON_A_PAGE = 20
 _MAX_NAME_LENGTH = 320
 _MAX_SUGGESTED_NAMES = 100
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    """The ways in which somebody can still make changes."""
+
+    people: Sequence[Person]
+    keys: Sequence[ApiKey]  # with this name
+    created_keys: Sequence[ApiKey]
+
+    @classmethod
+    def of(cls, name: str, people: Sequence[Person], keys: Sequence[ApiKey], now: datetime) -> "Access":
+        valid = [key for key in keys if key.is_valid(now)]
+        return cls(
+            [person for person in people if person.email == name],
+            [key for key in valid if key.principal_name == name],
+            [key for key in valid if key.created_by == name],
+        )
 
 
 class ActivityPage:
@@ -47,32 +64,19 @@ class ActivityPage:
         self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show the latest links and changes of the person or key in the query parameter `name`."""
-        typed = read_name(request)
+        """Show the latest activity of everybody, or of the person or key in the query parameter `name`."""
         people, keys = await self._people.list(principal), await self._keys.list(principal)
-        names = [*(person.email for person in people), *(key.principal_name for key in keys)][:_MAX_SUGGESTED_NAMES]
-        if not typed:
-            return await render("activity.html", name="", names=names)
         before = parse_change_cursor(request.query_params.get("before", ""))
-        for name in (typed, KEY_NAME_PREFIX + typed):
-            created = await self._links.list(principal, _MAX_RECENT_LINKS, selection=LinkFilter(created_by=name))
-            found = await self._links.activity(principal, name, _CHANGES_ON_A_PAGE + 1, before)
-            if created.links or found:
-                break
-        else:
-            name = typed
-        entries = found[:_CHANGES_ON_A_PAGE]
+        name, found = await self._find(principal, read_name(request), before)
+        entries = found[:_ENTRIES_ON_A_PAGE]
         codes = {entry.code for entry in entries}
         return await render(
             "activity.html",
             name=name,
-            names=names,
+            names=[*(person.email for person in people), *(key.principal_name for key in keys)][:_MAX_SUGGESTED_NAMES],
             page_url=_page_url(request),
-            people=[person for person in people if person.email == name],
-            keys=[key for key in keys if key.principal_name == name],
-            created=created,
+            access=Access.of(name, people, keys, self._now()),
             entries=entries,
-            created_keys=[key for key in keys if key.created_by == name],
             links=await self._links.get_many(principal, codes),
             histories=await self._links.histories(principal, codes),
             plan_reversal=partial(plan_reversal, now=self._now()),
@@ -83,6 +87,16 @@ class ActivityPage:
             describe=describe,
             zone=reader_zone(request),
         )
+
+    async def _find(
+        self, principal: Principal, typed: str, before: ChangeCursor | None
+    ) -> tuple[str, Sequence[ActivityEntry]]:
+        """Return the full name and its entries. The name of a key may be typed without its prefix."""
+        for name in (typed, KEY_NAME_PREFIX + typed) if typed else ("",):
+            selection = ActivityFilter(name or None)
+            if found := await self._links.activity(principal, selection, _ENTRIES_ON_A_PAGE + 1, before):
+                return name, found
+        return typed, []
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Restore or disable a link, or undo a change, and show the same page again."""

@@ -342,7 +342,7 @@ async def time_limit(seconds: float) -> AsyncIterator[None]:
 
 
 def _reads_months(view: View, subject: str | LinkGroup) -> bool:
-    """Whether the graph includes merged months. A single link has quarter-hours for these months instead."""
+    """Whether the graph includes merged months. The graph of a link uses 15-minute buckets instead."""
     return view.all_time_start is not None and isinstance(subject, LinkGroup)
 
 

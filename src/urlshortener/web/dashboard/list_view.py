@@ -162,11 +162,14 @@ def common_tags(links: Iterable[Link]) -> Sequence[str]:
 
 
 def _search_text(text: str, origin: str) -> str:
-    """Replace a short URL with its code. Its scheme, subpages and query do not matter."""
+    """Replace a short URL with its code. Its scheme, subpages and query do not matter.
+
+    The list shows a code as `/code`, so the slash is removed from a text in this form.
+    """
     host = re.escape(origin.partition("://")[2])
     short_url = re.match(rf"(?:https?://)?{host}(/+[^/?#]*)", text, re.IGNORECASE)
     code = code_in_path(unquote(short_url[1])) if short_url else None
-    return code or text
+    return code or re.sub(r"^/(?=[^/\s]+$)", "", text)
 
 
 def _url(path: str, query: Mapping[str, object]) -> str:

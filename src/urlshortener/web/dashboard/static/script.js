@@ -58,6 +58,8 @@ function prepare(root) {
     const isParent = location.pathname.startsWith(link.pathname === "/ui" ? "/ui/links/" : `${link.pathname}/`);
     link.ariaCurrent = link.pathname === location.pathname ? "page" : isParent ? "true" : null;
   }
+  addRowMenus();
+  rememberList();
   showSelection();
   showShortcuts();
   for (const notice of root.querySelectorAll("[data-assumed-origin]")) notice.hidden = notice.dataset.assumedOrigin === location.origin;
@@ -269,8 +271,9 @@ document.addEventListener("htmx:beforeSwap", (event) => {
   else if (isGet && hasUnsavedInput() && !confirmLeaving()) event.preventDefault();
   if (!isGet) keptFields.push(...unappliedFilters);
   fieldInUse = keptFields.find((field) => field === document.activeElement);
-  // An action clears the selection, unless somebody is already typing the next one.
-  if (boosted && fieldInUse?.closest("#selected")) keptFields.unshift(...document.querySelectorAll(".links :checked"));
+  // An action clears the selection, unless somebody is already typing another action for the same links.
+  const isSameSelection = !keptFields.some((field) => field.closest(`.links, ${SEARCH_FORM}`));
+  if (boosted && isSameSelection && fieldInUse?.closest("#selected")) keptFields.unshift(...document.querySelectorAll(".links :checked"));
   keptComplaint = isGet ? "" : document.getElementById("complaint").textContent; // for example, about an ignored form
 });
 
@@ -453,7 +456,7 @@ document.addEventListener("input", (event) => {
 // ---- list of links
 
 // After an action on some links, the list keeps its position in the window.
-const LIST_ACTION_FORMS = "#selected, #restored, #undo, .reselect";
+const LIST_ACTION_FORMS = "#selected, #restored, #undo, #row-menu, .reselect";
 const listTop = () => document.getElementById("links")?.getBoundingClientRect().top;
 let staysInList = false;
 let keptListTop;
@@ -466,6 +469,45 @@ document.addEventListener("htmx:beforeSwap", ({ detail }) => {
 
 document.addEventListener("htmx:afterSettle", () => {
   if (keptListTop !== undefined) scrollBy(0, listTop() - keptListTop);
+});
+
+// All rows share one menu, which keeps the page small. Without scripts, the page of a link has the same actions.
+const codeOf = (row) => row.querySelector("[name=code]").value;
+
+function addRowMenus() {
+  const template = document.getElementById("row-menu-button");
+  for (const cell of template ? document.querySelectorAll(".row-action:not(:has(.more))") : []) {
+    cell.append(template.content.cloneNode(true));
+    cell.lastChild.ariaLabel += codeOf(cell.closest("li"));
+  }
+}
+
+document.addEventListener("click", ({ target }) => {
+  if (!target.matches(".more")) return;
+  const menu = target.popoverTargetElement;
+  const row = target.closest("li");
+  const isDisabled = Boolean(row.querySelector(".disabled"));
+  if (menu.elements.code.value !== codeOf(row)) menu.hidePopover(); // it may be open for another row
+  menu.elements.code.value = codeOf(row);
+  menu.querySelector("[value=disable]").hidden = isDisabled;
+  menu.querySelector("[value=enable]").hidden = !isDisabled;
+  for (const link of menu.querySelectorAll("a")) link.href = link.dataset.href.replace("{}", encodeURIComponent(codeOf(row)));
+});
+
+// "Back to the list" leads to the view that was shown last, and to the row of the link.
+document.addEventListener("htmx:configRequest", ({ detail }) => {
+  if (detail.elt.matches("[data-row]")) detail.path = sessionStorage.getItem("list") ?? detail.path;
+});
+
+function rememberList() {
+  const view = document.getElementById("links")?.dataset.view;
+  if (view) sessionStorage.setItem("list", view);
+}
+
+document.addEventListener("htmx:afterSettle", ({ detail }) => {
+  const code = detail.requestConfig?.elt.dataset.row;
+  const link = code && listedLinks().find((row) => codeOf(row) === code)?.querySelector("a");
+  if (link) setTimeout(() => link.focus()); // after htmx has scrolled to the top
 });
 
 // The result of an action stays in view until the next selection or search.
@@ -598,7 +640,7 @@ document.addEventListener("keydown", (event) => {
     return;
   }
   if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk".includes(event.key)) return;
-  if (!usesShortcuts() || event.target.closest("dialog")) return;
+  if (!usesShortcuts() || event.target.closest("dialog") || document.querySelector(":popover-open")) return;
   if (event.target.matches(TEXT_FIELD)) {
     if (event.key === "Escape" && document.getElementById("shortcuts")) {
       event.preventDefault(); // the browser would empty the search field, but the list would stay filtered
