@@ -111,6 +111,7 @@ async def test_the_parameters_of_earlier_campaigns_can_be_used_again(browser: ht
     page = await browser.get("/ui")
     offered = re.findall(r'name="fill" value="([^"]*)"[^>]*>([^<]*)<', page.text)
     assert [text for _, text in offered] == ["flyer", "newsletter · e mail · spring"]
+    assert '<datalist id="known-utm_source"><option>flyer<option>newsletter</datalist>' in page.text
     filled = await shorten(browser, "example.com/c", title="A title", fill=html.unescape(offered[1][0]))
     assert filled.status_code == 200
     for value in ("example.com/c", "A title", "newsletter", "e mail", "spring"):
