@@ -331,8 +331,9 @@ def test_on_a_phone_the_navigation_has_one_row_and_a_menu_without_javascript(chr
         expect(page.get_by_role("heading", name="People")).to_be_visible()
 
 
-def test_on_a_phone_the_actions_of_a_link_are_in_a_menu(chromium: Browser, system: System) -> None:
-    with new_page(chromium, java_script_enabled=False, **LOOKS["narrow and dark"]) as page:
+@pytest.mark.parametrize("has_scripts", [False, True])
+def test_on_a_phone_the_actions_of_a_link_are_in_a_menu(chromium: Browser, system: System, has_scripts: bool) -> None:
+    with new_page(chromium, java_script_enabled=has_scripts, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{create_link(system)}")
         expect(page.get_by_role("button", name="Disable")).to_be_hidden()
@@ -356,7 +357,7 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         expect(page.get_by_role("heading", name="Activity of key Stolen")).to_be_visible()
         page.get_by_text("Undo", exact=True).first.click()
         _check(page)
-        page.get_by_role("link", name="Undo this and all their later actions").click()
+        page.get_by_role("link", name="Undo this and everything they did afterwards").click()
         for since, text in (
             ("2999-01-01T00:00", "There is nothing to undo"),
             ("2020-01-01T00:00", "This will be undone"),

@@ -109,6 +109,16 @@ def test_the_tag_of_a_similar_link_follows_its_campaign(chromium: Browser, syste
         expect(page.locator("main .tag")).to_have_text(["banner", "winter"] if is_tagged else ["banner"])
 
 
+def test_another_spelling_of_a_campaign_source_is_pointed_out(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        shorten(page, "https://example.com/?utm_source=mastodon")
+        page.get_by_text("Measure a campaign (UTM)").click()
+        for typed, count in (("Mastodon", 1), ("mastodon", 0)):
+            page.get_by_label("Campaign source").fill(typed)
+            expect(page.get_by_text("Other links use “mastodon”.")).to_have_count(count)
+
+
 def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: System) -> None:
     search_after_swap = """document.addEventListener("htmx:afterSwap", () => queueMicrotask(() => {
         const search = document.getElementById("search");

@@ -15,12 +15,12 @@ from tests.web.test_people_pages import ANA, sign_in
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
-from urlshortener.links import service
 from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.tags import MAX_TAGS
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
+from urlshortener.web.dashboard import activity
 
 INTRUDER = Principal("key ci", Role.EDITOR)
 NO_HOSTS = OwnHosts((), ())
@@ -203,7 +203,7 @@ async def test_restoring_can_remove_an_intruders_expired_url(browser: httpx.Asyn
 async def test_there_is_a_warning_if_many_changes_hide_the_earlier_target(
     browser: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch, titles: str
 ) -> None:
-    monkeypatch.setattr(service, "_RECENT_CHANGES", 3)
+    monkeypatch.setattr(activity, "_SEARCHED_CHANGES", 3)
     await shorten(browser, "https://example.com/", code="cat")
     changes = [
         *(Change(title=title) for title in "abc"),
@@ -328,6 +328,25 @@ async def test_long_texts_do_not_hide_a_new_url(browser: httpx.AsyncClient) -> N
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", title="a" * 200, note="b" * 300, expired_url="https://evil.example/")
     assert "https://evil.example/" in (await browser.get("/ui/activity?name=admin")).text
+
+
+async def test_the_history_of_a_link_leads_to_the_activity_which_does_not_blame_its_creator(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await links.service.update(INTRUDER, "cat", Change("https://evil.example/"), NO_HOSTS)
+    history = await browser.get("/ui/links/cat?tab=history")
+    assert follow(history, "Show what else key ci has changed") == "/ui/activity?name=key+ci"
+    assert "admin created the link Now leads to https://evil" in text_of(await browser.get("/ui/activity"))
+
+
+async def test_a_page_has_fewer_changes_if_they_are_long(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/" + "x" * 300, code="cat")
+    for number in range(12):
+        await links.service.update(INTRUDER, "cat", Change(f"https://evil.example/{number}{'x' * 300}"), NO_HOSTS)
+    first = await browser.get("/ui/activity?name=ci")
+    second = await browser.get(follow(first, "Earlier changes"))
+    assert [text_of(page).count("changed the target") for page in (first, second)] == [10, 2]
 
 
 async def test_earlier_changes_are_on_the_next_page(browser: httpx.AsyncClient) -> None:

@@ -1,11 +1,11 @@
 """An admin undoes everything that a person or an API key has done since some time."""
 
 import html
-import random
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
+from random import Random
 
 import httpx
 import pytest
@@ -15,7 +15,7 @@ from tests.web.pages import follow, found, text_of
 from tests.web.test_activity_page import INTRUDER, NO_HOSTS
 from tests.web.test_people_pages import sign_in
 from urlshortener.accounts.people import People
-from urlshortener.links import bulk_undo, service
+from urlshortener.links import bulk_undo
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.bulk_undo import BulkUndo, UndoScope
 from urlshortener.links.link import NO_CHANGE, Change, Link
@@ -47,11 +47,13 @@ async def confirm(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Res
     return page
 
 
-async def state_of(links: Links, *codes: str) -> Mapping[str, tuple[Link, bool]]:
-    """Return the links without the fields that every change updates, and whether they are deleted."""
+async def live_links(links: Links, *codes: str) -> Mapping[str, Link]:
+    """Return the links that are not deleted, without the fields that every change updates."""
+    by_code = await links.service.get_many(ADMIN, codes)
     return {
-        code: (replace(link, version=1, updated_at=link.created_at, deleted_at=None), link.is_deleted)
-        for code, link in (await links.service.get_many(ADMIN, codes)).items()
+        code: replace(link, version=1, updated_at=link.created_at)
+        for code, link in by_code.items()
+        if not link.is_deleted
     }
 
 
@@ -60,7 +62,7 @@ async def test_everything_since_a_chosen_action_is_undone(
 ) -> None:
     await create(links, clock, "cat", "dog", by=INTRUDER)
     await links.service.update(INTRUDER, "cat", Change(target=f"{GOOD}new"), NO_HOSTS)
-    before = await state_of(links, "cat", "dog")
+    before = await live_links(links, "cat", "dog")
     clock.advance(minutes=1)
     for code in ("cat", "dog"):
         await links.service.update(INTRUDER, code, Change(target=EVIL), NO_HOSTS)
@@ -68,50 +70,62 @@ async def test_everything_since_a_chosen_action_is_undone(
     await links.service.delete(INTRUDER, "dog")
     await links.service.create(INTRUDER, NewLink(EVIL, "bird"), NO_HOSTS)
 
-    urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
+    urls = re.findall(r'href="([^"]*)">Undo this and everything', (await browser.get("/ui/activity?name=ci")).text)
     page = await browser.get(html.unescape(urls[3]))
     assert f"cat key ci changed the target from {GOOD}new to {EVIL}" in text_of(page)
     assert f"dog (deleted) key ci changed the target from {GOOD} to {EVIL} deleted the link" in text_of(page)
     assert f"bird key ci created the link {EVIL}" in text_of(page)
     assert f"changed the target from {GOOD} to {GOOD}new" in text_of(page).partition("will be kept")[2]
     assert "since=2026-11-23T10%3A01%3A00" in follow(page, "Undo this too")
-    assert await state_of(links, "cat", "dog") != before
+    assert await live_links(links, "cat", "dog") != before
 
     assert "Undid the changes to 2 links. Disabled 1 link." in text_of(await confirm(browser, page))
-    assert await state_of(links, "cat", "dog") == before
+    assert await live_links(links, "cat", "dog") == before
     assert await found(browser, state="disabled") == ["bird"]
 
 
-@pytest.mark.parametrize("author", [INTRUDER, ADMIN], ids=["somebody else", "the admin who undoes them"])
-@pytest.mark.parametrize("seed", range(5))
-async def test_any_sequence_of_actions_is_undone_and_repeating_that_changes_nothing(
-    browser: httpx.AsyncClient, links: Links, clock: Clock, author: Principal, seed: int
+async def act_at_random(
+    links: Links, clock: Clock, author: Principal, codes: Sequence[str], dice: Random, *, may_delete: bool
 ) -> None:
-    dice, codes = random.Random(seed), [f"link{number}" for number in range(8)]
+    for _ in range(20):
+        code = dice.choice(codes)
+        changes = [
+            Change(target=dice.choice([GOOD, f"{EVIL}1", f"{EVIL}2"])),
+            Change(tags=tuple(dice.sample("abc", 2)), title=dice.choice(["Dog", None])),
+            Change(enabled=dice.random() < 0.5, expired_url=dice.choice([EVIL, None])),
+            Change(expires_at=dice.choice([clock() + timedelta(days=5), None]), starts_at=clock()),
+        ]
+        await links.service.restore(author, code, NO_CHANGE, NO_HOSTS)
+        await links.service.update(author, code, dice.choice(changes), NO_HOSTS)
+        if may_delete and dice.random() < 0.3:
+            await links.service.delete(author, code)
+        clock.advance(seconds=dice.choice([0, 1]))
+    clock.advance(minutes=1)
+
+
+@pytest.mark.parametrize("names", [("key ci", "key ci"), ("key ci", "key second"), ("admin", "admin")], ids=", ".join)
+@pytest.mark.parametrize("seed", range(5))
+async def test_any_sequence_of_actions_can_be_undone_in_parts(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, names: Sequence[str], seed: int
+) -> None:
+    dice, codes = Random(seed), [f"link{number}" for number in range(5)]
     await create(links, clock, *codes)
     await links.service.delete(ADMIN, codes[0])
     await links.service.update(ADMIN, codes[1], Change(expires_at=clock() + timedelta(days=9), title="Cat"), NO_HOSTS)
     clock.advance(minutes=1)
-    since, before = clock(), await state_of(links, *codes[1:])
-    for number in range(60):
-        code = dice.choice(codes)
-        changes = [
-            Change(target=f"{EVIL}{number}"),
-            Change(tags=tuple(dice.sample("abc", 2)), title=dice.choice(["Dog", None])),
-            Change(enabled=dice.random() < 0.5, expired_url=dice.choice([EVIL, None])),
-            Change(expires_at=dice.choice([since + timedelta(days=5), None]), starts_at=since),
-        ]
-        await links.service.restore(author, code, NO_CHANGE, NO_HOSTS)
-        await links.service.update(author, code, dice.choice(changes), NO_HOSTS)
-        if dice.random() < 0.3:
-            await links.service.delete(author, code)
-        clock.advance(seconds=dice.choice([0, 1]))
+    parts = []
+    for author in (replace(INTRUDER, name=name) for name in names):
+        parts.append((author.name, clock(), await live_links(links, *codes)))
+        if not parts[1:]:
+            await links.service.create(author, NewLink(EVIL, "new"), NO_HOSTS)
+        await act_at_random(links, clock, author, [*codes, "new"], dice, may_delete=author.name == names[1])
 
-    page = await preview(browser, since, author.name)
-    await confirm(browser, page)
-    assert await state_of(links, *codes[1:]) == before
-    assert codes[0] not in await found(browser)
-    assert "Undid the changes to 0 links." in text_of(await confirm(browser, page))
+    for name, since, before in reversed(parts):
+        await confirm(browser, await preview(browser, since, name))
+        assert await live_links(links, *codes) == before
+    await confirm(browser, await preview(browser, since, name))
+    assert await live_links(links, *codes) == before
+    assert "new" not in await found(browser, state="active")
 
 
 async def test_later_changes_by_others_are_kept(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
@@ -122,7 +136,8 @@ async def test_later_changes_by_others_are_kept(browser: httpx.AsyncClient, link
     await links.service.update(ADMIN, "dog", Change(target=f"{GOOD}new"), NO_HOSTS)
     await links.service.update(INTRUDER, "dog", Change(target=EVIL), NO_HOSTS)
     await links.service.delete(ADMIN, "bird")
-    await confirm(browser, await preview(browser, since))
+    assert "Check these links" in (page := await confirm(browser, await preview(browser, since))).text
+    assert f"bird (deleted) Target: {EVIL}" in text_of(page), "restoring it would bring this target back"
     by_code = await links.service.get_many(ADMIN, ["cat", "dog", "bird"])
     cat = by_code["cat"]
     assert (cat.target, cat.title, cat.tags, cat.enabled) == (f"{GOOD}new", None, ("a", "b"), False)
@@ -152,7 +167,7 @@ async def test_many_links_are_changed_in_several_steps(
     for change in (BulkChange(enabled=False), BulkChange(delete=True)):
         await links.service.change_many(INTRUDER, old, change, NO_HOSTS)
     page = await preview(browser, since)
-    assert "The others will be undone too." in page.text
+    assert "will also be undone." in page.text
     assert "Undid the changes to 7 links. Disabled 5 links." in text_of(await confirm(browser, page))
     assert sorted(await found(browser, state="active")) == old
     assert sorted(await found(browser, state="disabled")) == new
@@ -162,11 +177,12 @@ async def test_a_new_link_that_the_admin_has_enabled_again_stays_enabled(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
     since = clock()
-    await create(links, clock, "cat", "dog", by=INTRUDER)
+    await create(links, clock, "cat", "dog", "fox", by=INTRUDER)
     await confirm(browser, await preview(browser, since))
     assert "There is nothing to undo" in (await preview(browser, since)).text
-    for principal, code in ((ADMIN, "cat"), (INTRUDER, "dog")):
+    for principal, code in ((ADMIN, "cat"), (INTRUDER, "dog"), (ADMIN, "fox")):
         await links.service.update(principal, code, Change(enabled=True), NO_HOSTS)
+    await links.service.update(INTRUDER, "fox", Change(EVIL), NO_HOSTS)
     await confirm(browser, await preview(browser, since))
     assert await found(browser, state="active") == ["cat"]
 
@@ -205,7 +221,7 @@ async def test_many_requests_cannot_keep_a_link_hijacked(
     target: str,
     is_enabled: bool,
 ) -> None:
-    monkeypatch.setattr(service, "_RECENT_CHANGES", 3)
+    monkeypatch.setattr(bulk_undo, "_FIRST_CHANGES", 3)
     monkeypatch.setattr(bulk_undo, "_CHANGES_IN_A_PAGE", 3)
     monkeypatch.setattr(bulk_undo, "_MAX_CHANGES", 12)
     since = await create(links, clock, "cat")
@@ -214,6 +230,8 @@ async def test_many_requests_cannot_keep_a_link_hijacked(
     page = await confirm(browser, await preview(browser, since))
     link = await links.service.get(ADMIN, "cat")
     assert (link.target, link.enabled, "Check these links" in page.text) == (target, is_enabled, not is_enabled)
+    await links.service.update(ADMIN, "cat", Change(GOOD, enabled=True), NO_HOSTS)
+    assert "There is nothing to undo" in (await preview(browser, since)).text
 
 
 async def test_links_that_cannot_be_restored_are_listed(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
@@ -237,6 +255,20 @@ async def test_links_that_cannot_be_restored_are_listed(browser: httpx.AsyncClie
     assert "Undid the changes to 1 link." in text
     assert f"ended Target: {GOOD}" in text and "deleted (deleted)" in text and "revived (deleted)" in text
     assert f"refused disabled Target: {EVIL}" in text and f"partly disabled Target: {GOOD}" in text
+
+
+async def test_a_link_that_may_still_be_hijacked_is_listed_first(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    decoys = [f"decoy{number}" for number in range(21)]
+    since = await create(links, clock, "bank", *decoys)
+    for principal in (INTRUDER, replace(INTRUDER, name="key second")):
+        await links.service.update(principal, "bank", Change(EVIL + principal.name[4:]), NO_HOSTS)
+    for principal, end in ((ADMIN, since + timedelta(hours=1)), (INTRUDER, None)):
+        await links.service.change_many(principal, decoys, BulkChange(expires_at=end), NO_HOSTS)
+    clock.advance(hours=2)
+    text = text_of(await confirm(browser, await preview(browser, since)))
+    assert "In total: 22 links." in text and f"bank Target: {EVIL}second" in text
 
 
 async def test_a_link_that_is_restored_in_the_meantime_still_gets_its_earlier_target(

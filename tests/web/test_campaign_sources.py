@@ -96,7 +96,7 @@ async def test_a_source_without_clicks_is_listed(
 async def test_a_large_tag_has_totals_that_include_clicks_too_old_for_a_period(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("urlshortener.web.dashboard.group_pages._MAX_LINKS_FOR_GRAPH", 2)
+    monkeypatch.setattr("urlshortener.web.dashboard.group_pages.MAX_LINKS_FOR_GRAPH", 2)
     await create_clicked_links(browser, stats, clock, {"utm_source=tv": 0, "utm_source=mail": 2, "utm_source=radio": 1})
     await stats.record([access_event("link2", 10 + n, clock.at - timedelta(days=400)) for n in range(3)])
     await stats.record([access_event("link1", 20, clock.at, user_agent="curl/8.0")])

@@ -161,6 +161,12 @@ async def test_chosen_columns_are_used_when_the_links_are_created(browser: httpx
     assert 'https://example.com/?utm_medium=poster,"A, ""B""",,"bonn,sale"' in exported.text
 
 
+@pytest.mark.parametrize(("names", "code"), [("Name,Title", "cat"), ("Name,Note", ""), ("Name,Code", "dog")])
+async def test_a_name_beside_a_title_is_the_code(browser: httpx.AsyncClient, names: str, code: str) -> None:
+    page = await check(browser, f"url,{names}\nhttps://example.com/,cat,dog")
+    assert ("code", code) in _Form(page.text).fields
+
+
 async def test_unknown_columns_are_kept_while_errors_are_corrected(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,Store\nhttps://example.com/,Bonn\nno address,Ulm")
     rest = await send(browser, _Form(page.text).fields, valid="yes")

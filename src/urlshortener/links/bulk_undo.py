@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from itertools import dropwhile, takewhile
 from typing import Any, NamedTuple
 
 from urlshortener.errors import InvalidRequest, NotFound
@@ -18,9 +19,14 @@ from urlshortener.links.reversal import URL_FIELDS, find_invalid_fields, parse_v
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 
+# Precedes the name of the admin in the history, so that a later undo can tell these changes from manual ones.
+_UNDO_PREFIX = "undo by "
+
+# A change can have 40 kB, so these limits also bound the memory that a step needs.
 _LINKS_IN_A_STEP = 100
-_CHANGES_IN_A_PAGE = 1_000
-_MAX_CHANGES = 10_000  # that are read for one link; a step also ends after reading this many
+_FIRST_CHANGES = 5  # read for all links of a step together
+_CHANGES_IN_A_PAGE = 100
+_MAX_CHANGES = 1_000  # read per link; a step also ends after reading this many
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +48,7 @@ class UndoPlan:
     fields: Mapping[str, tuple[Any, Any]] = field(default_factory=dict)  # earlier and current values, as in LinkChange
     is_new: bool = False  # whether the author has created the link within the scope
     needs_review: bool = False  # whether a part cannot be undone automatically
+    has_unknown_url: bool = False  # whether another person or key has set a URL after the author; this needs a review
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,33 +66,44 @@ class _Edit(NamedTuple):
 
 
 def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime) -> UndoPlan | None:
-    """Return the plan for a link, or None if there is nothing to undo. A link that others have deleted has no plan."""
+    """Return the plan for a link, or None if there is nothing to undo."""
     changes = [change for change in reversed(history.changes) if change.changed_at >= scope.since]
-    edits = _edits_by_field(changes)
     if history.created_by == scope.author and history.created_at >= scope.since:
-        last_edits = edits.get(("enabled", ""), [])[-1:]
-        is_approved = any(edit.by == scope.admin.name != scope.author for edit in last_edits)
-        is_live = link.enabled and not link.is_deleted
-        return UndoPlan(link, link.created_at, {}, is_new=True) if is_live and not is_approved else None
+        is_harmless = link.is_deleted or not link.enabled or _is_approved(changes, scope, "enabled")
+        return None if is_harmless else UndoPlan(link, link.created_at, {}, is_new=True)
     first = next((change.changed_at for change in changes if change.changed_by == scope.author), scope.since)
-    if not _reaches(history, scope.since):  # the earlier target is unknown
-        return UndoPlan(link, first, {"enabled": False}, needs_review=True)
-    edits = {key: each for key, each in edits.items() if any(edit.by == scope.author for edit in each)}
+    if not _covers(history, scope.since):  # the earlier target is unknown
+        is_repaired = _is_approved(changes, scope, "enabled") or _is_approved(changes, scope, "target")
+        return None if is_repaired else UndoPlan(link, first, {"enabled": False}, needs_review=True)
+    edits = {key: _without_reverted(each, scope) for key, each in _edits_by_field(changes).items()}
     fields = _net_changes(link, edits, scope.author)
-    # Another name may belong to the same intruder, so the admin has to decide whether its URL is right.
-    latest_url_edits = (edits[name, ""][-1] for name in URL_FIELDS.difference(fields) if (name, "") in edits)
-    has_unknown_url = any(edit.by not in (scope.author, scope.admin.name) for edit in latest_url_edits)
-    if not (fields or has_unknown_url) or (link.is_deleted and "deleted_at" not in fields):
-        return None
+    if link.is_deleted and "deleted_at" not in fields:  # it cannot be changed, but somebody may restore it later
+        return UndoPlan(link, first, {}, fields, needs_review=True) if URL_FIELDS & fields.keys() else None
+    has_unknown_url = any(_is_overwritten(edits.get((name, ""), []), scope) for name in URL_FIELDS)
     values = {name: parse_value(name, old) for name, (old, _) in fields.items() if name != "deleted_at"}
     invalid = find_invalid_fields(values, link, now)
     valid = {name: value for name, value in values.items() if name not in invalid}
-    return UndoPlan(link, first, valid, fields, needs_review=has_unknown_url or bool(invalid))
+    needs_review = has_unknown_url or bool(invalid)
+    plan = UndoPlan(link, first, valid, fields, needs_review=needs_review, has_unknown_url=has_unknown_url)
+    return plan if fields or has_unknown_url else None
 
 
-def _reaches(history: LinkHistory, since: datetime) -> bool:
+def _covers(history: LinkHistory, since: datetime) -> bool:
     """Whether a page of a history has all changes since this time."""
     return history.next is None or history.changes[-1].changed_at < since
+
+
+def _is_approved(changes: Sequence[LinkChange], scope: UndoScope, name: str) -> bool:
+    """Whether the admin has changed this field after the author's last change. `changes` are oldest first."""
+    later = takewhile(lambda change: change.changed_by != scope.author, reversed(changes))
+    return next((change.changed_by for change in later if name in change.fields), None) == scope.admin.name
+
+
+def _is_overwritten(edits: Sequence[_Edit], scope: UndoScope) -> bool:
+    """Whether the value to keep was set after one by the author. The intruder may control that account too."""
+    since_author = dropwhile(lambda edit: edit.by != scope.author, edits)
+    others = [edit.by for edit in since_author if edit.by != scope.author]
+    return bool(others) and others[-1] != scope.admin.name
 
 
 def _edits_by_field(changes: Sequence[LinkChange]) -> Mapping[tuple[str, str], Sequence[_Edit]]:
@@ -103,37 +121,39 @@ def _edits_by_field(changes: Sequence[LinkChange]) -> Mapping[tuple[str, str], S
     return edits
 
 
+def _without_reverted(edits: Sequence[_Edit], scope: UndoScope) -> Sequence[_Edit]:
+    """Remove the edits that have been reverted, and those that reverted them. The result begins with the first value.
+
+    An earlier undo may have restored one of the author's values, and so may a second key. It is still the author's.
+    """
+    kept = [_Edit("", edits[0].old, edits[0].old)]
+    for edit in edits:
+        # Only the latest edits by one name are reverted together. `start` is the position before them.
+        start = max((place for place, each in enumerate(kept) if each.by != kept[-1].by), default=0)
+        values = [each.new for each in kept[start:]]
+        is_kept = edit.by in (scope.author, scope.admin.name)
+        if edit.by.startswith(_UNDO_PREFIX) and not is_kept:
+            kept = kept[: start + values.index(edit.new) + 1] if edit.new in values else [edit]
+        elif (edit.by, edit.new) == (kept[-1].by, values[0]) and not is_kept:
+            kept = kept[: start + 1]
+        else:
+            kept.append(edit)
+    return kept
+
+
 def _net_changes(
     link: Link, edits: Mapping[tuple[str, str], Sequence[_Edit]], author: str
 ) -> dict[str, tuple[Any, Any]]:
-    """Return the last trusted value and the current value of each field in which they differ."""
+    """Return the last value by somebody else and the current value of each field in which they differ."""
     fields, has_tag = {}, dict.fromkeys(link.tags, True)
     for (name, tag), each in edits.items():
-        trusted = _last_trusted_value(each, author)
+        earlier = next(edit.new for edit in reversed(each) if edit.by != author)
         if name == "tags":
-            has_tag[tag] = trusted
-        elif trusted != each[-1].new:
-            fields[name] = trusted, each[-1].new
+            has_tag[tag] = earlier
+        elif earlier != each[-1].new:
+            fields[name] = earlier, each[-1].new
     tags = tuple(sorted(filter(has_tag.get, has_tag)))
     return fields if set(tags) == set(link.tags) else {**fields, "tags": (tags, link.tags)}
-
-
-def _last_trusted_value(edits: Sequence[_Edit], author: str) -> Any:
-    """Return the value that somebody else has set last, or the value before these edits, which are oldest first.
-
-    An earlier undo, with a later start or for another name, may have returned to a text that the author had introduced.
-    That does not make the text trusted. It only cancels the edits in between.
-    """
-    value = edits[0].old
-    trusted = {value}
-    value_before: dict[str, Any] = {}  # for each text that the author has introduced
-    for by, _, new in edits:
-        if by != author:
-            value = value_before.get(new, new)
-            trusted.add(value)
-        elif isinstance(new, str) and new not in trusted:
-            value_before[new] = value
-    return value
 
 
 class BulkUndo:
@@ -149,33 +169,34 @@ class BulkUndo:
         entries = await self._links.activity(scope.admin, selection, _LINKS_IN_A_STEP + 1, before)
         codes = [entry.code for entry in entries[:_LINKS_IN_A_STEP]]
         links = await self._links.get_many(scope.admin, codes)
-        histories = await self._links.histories(scope.admin, codes)
+        histories = await self._links.histories(scope.admin, codes, _FIRST_CHANGES)
         plans, read = list[UndoPlan](), 0
         for position, entry in enumerate(entries):
             if position == _LINKS_IN_A_STEP or read >= _MAX_CHANGES:
                 return UndoStep(plans, entries[position - 1].cursor)
             if entry.code in links and entry.code in histories:  # otherwise, it has just been purged
-                history = await self._complete(scope, entry.code, histories[entry.code])
+                history = await self._with_earlier_changes(scope, entry.code, histories[entry.code])
                 read += len(history.changes)
                 plans += filter(None, [plan_undo(links[entry.code], history, scope, self._now())])
         return UndoStep(plans, None)
 
-    async def _complete(self, scope: UndoScope, code: str, history: LinkHistory) -> LinkHistory:
-        """Add earlier pages to a history, until it reaches the start of the scope."""
-        while not _reaches(history, scope.since) and len(history.changes) < _MAX_CHANGES:
+    async def _with_earlier_changes(self, scope: UndoScope, code: str, history: LinkHistory) -> LinkHistory:
+        """Add earlier pages to a history, until it covers the start of the scope."""
+        while not _covers(history, scope.since) and len(history.changes) < _MAX_CHANGES:
             page = await self._links.history(scope.admin, code, _CHANGES_IN_A_PAGE, history.next)
             history = replace(page, changes=[*history.changes, *page.changes])
         return history
 
-    async def apply(self, scope: UndoScope, step: UndoStep, own_hosts: OwnHosts) -> Sequence[str]:
-        """Change the links of a step. Return the codes of those that need a review.
+    async def apply(self, scope: UndoScope, step: UndoStep, own_hosts: OwnHosts) -> Sequence[UndoPlan]:
+        """Change the links of a step. Return the plans of those that need a review.
 
         An earlier value may be refused, such as a blocked domain. If it is a URL, the link is disabled instead.
         """
+        admin = replace(scope.admin, name=_UNDO_PREFIX + scope.admin.name)
         if new := [plan.link.code for plan in step.plans if plan.is_new]:
-            await self._links.change_many(scope.admin, new, BulkChange(enabled=False), own_hosts)
+            await self._links.change_many(admin, new, BulkChange(enabled=False), own_hosts)
         plans = (plan for plan in step.plans if not plan.is_new)
-        return [plan.link.code for plan in plans if not await self._apply(scope.admin, plan, own_hosts)]
+        return [plan for plan in plans if not await self._apply(admin, plan, own_hosts)]
 
     async def _apply(self, admin: Principal, plan: UndoPlan, own_hosts: OwnHosts) -> bool:
         link = plan.link

@@ -45,7 +45,7 @@ class ActivityFilter:
 
     name: str | None = None  # of a principal
     since: datetime | None = None
-    only_latest: bool = False  # of each link, only the latest entry with this name
+    only_latest: bool = False  # only the latest entry of each name and link
 
 
 @dataclass(frozen=True, slots=True)

@@ -45,7 +45,6 @@ _MAX_COMPARED = 100  # how many links with the same target are considered for re
 MAX_LISTED_TAGS = 1_000
 MAX_CREATED_TAGS = 1_000  # in each space; concurrent requests may exceed it slightly
 _LINKS_IN_A_STEP = 100  # validating them takes a few milliseconds
-_RECENT_CHANGES = 100
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
 
 
@@ -331,11 +330,11 @@ class LinkService:
             raise _not_found()
         return history
 
-    async def histories(self, principal: Principal, codes: Collection[str]) -> Mapping[str, LinkHistory]:
-        """Return the latest 100 changes of several links, by code. Purged links are left out."""
+    async def histories(self, principal: Principal, codes: Collection[str], limit: int) -> Mapping[str, LinkHistory]:
+        """Return the newest changes of several links, by code. Purged links are left out."""
         principal.require(Role.VIEWER)
         codes = list(filter(is_link_key, codes))
-        return await self._repository.histories(codes, _RECENT_CHANGES, space=principal.space) if codes else {}
+        return await self._repository.histories(codes, limit, space=principal.space) if codes else {}
 
     async def get_many(self, principal: Principal, codes: Collection[str]) -> Mapping[str, Link]:
         """Return the links with these codes, by code. Deleted links are included, unless they were purged."""

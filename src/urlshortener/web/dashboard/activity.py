@@ -22,12 +22,13 @@ from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
-from urlshortener.web.dashboard.change_descriptions import describe, find_change
+from urlshortener.web.dashboard.change_descriptions import count_fitting, describe, find_change
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
 _ENTRIES_ON_A_PAGE = 20
+_SEARCHED_CHANGES = 30  # of each link, to find out who has set a URL
 _MAX_NAME_LENGTH = 320
 _MAX_SUGGESTED_NAMES = 100
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
@@ -68,7 +69,7 @@ class ActivityPage:
         people, keys = await self._people.list(principal), await self._keys.list(principal)
         before = parse_change_cursor(request.query_params.get("before", ""))
         name, found = await self._find(principal, read_name(request), before)
-        entries = found[:_ENTRIES_ON_A_PAGE]
+        entries = found[: count_fitting(entry.change.fields for entry in found[:_ENTRIES_ON_A_PAGE])]
         codes = {entry.code for entry in entries}
         return await render(
             "activity.html",
@@ -78,7 +79,7 @@ class ActivityPage:
             access=Access.of(name, people, keys, self._now()),
             entries=entries,
             links=await self._links.get_many(principal, codes),
-            histories=await self._links.histories(principal, codes),
+            histories=await self._links.histories(principal, codes, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
             is_key=name.startswith(KEY_NAME_PREFIX),
@@ -127,7 +128,7 @@ class ActivityPage:
                 await self._links.update(principal, link.code, reversal.change, own_hosts)
 
     async def _history(self, principal: Principal, link: Link) -> LinkHistory | None:
-        return (await self._links.histories(principal, [link.code])).get(link.code)
+        return (await self._links.histories(principal, [link.code], _SEARCHED_CHANGES)).get(link.code)
 
 
 def read_name(request: Request) -> str:

@@ -2,8 +2,9 @@
 
 import re
 from bisect import bisect_right
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, tzinfo
+from itertools import accumulate, chain
 from typing import Any
 
 from markupsafe import Markup
@@ -18,6 +19,7 @@ from urlshortener.web.dashboard.render import truncate
 from urlshortener.web.translation import local_end, local_time, translate, translate_to_html
 
 _MAX_LENGTH = 200  # of a value
+_MAX_LENGTH_OF_PAGE = 4_000  # of all values; enough for a change of every field
 _URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own, so that two URLs are easy to compare
 _NAMES = {
     # Translators: this and the following names are the object in "changed %(field)s from ..."
@@ -47,6 +49,12 @@ def describe(fields: Mapping[str, tuple[Any, Any]], zone: tzinfo, max_text_lengt
     separator = translate_to_html(Message("; "))
     # A URL has its own line, so it needs no separator.
     return Markup().join([*(part + (" " if part.endswith("</span>") else separator) for part in others), last])
+
+
+def count_fitting(changes: Iterable[Mapping[str, tuple[Any, Any]]]) -> int:
+    """Return how many of these changes can be described on one page without making it too large."""
+    lengths = (sum(min(len(str(value)), _MAX_LENGTH) for value in chain(*fields.values())) for fields in changes)
+    return sum(total <= _MAX_LENGTH_OF_PAGE for total in accumulate(lengths))
 
 
 def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_length: int) -> Message:

@@ -15,7 +15,10 @@ _DAY = timedelta(days=1)
 _MAX_VALUE_LENGTH = 64
 
 ALL_TIME = "all"
-"""A period that begins when a link was created, or the first link with a tag."""
+"""A period that begins when a link was created. For a tag, it begins when its first link was created."""
+
+MAX_LINKS_FOR_GRAPH = 10
+"""Larger tags have only totals for ALL_TIME, because a graph needs about a hundred records for each link."""
 
 PERIODS = {
     "today": Message("Today"),

@@ -31,14 +31,13 @@ from urlshortener.web.dashboard.click_tables import (
 )
 from urlshortener.web.dashboard.clicks import ClicksReader, format_period, time_limit
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks, render_totals
-from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
+from urlshortener.web.dashboard.clicks_view import ALL_TIME, MAX_LINKS_FOR_GRAPH, PERIODS, View
 from urlshortener.web.dashboard.downloads import csv_download, download_clicks
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
 
 _DEFAULT_PERIOD = "30d"
-_MAX_LINKS_FOR_GRAPH = 10  # "All time" reads about a hundred records for each link
 _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the query parameter `csv`
 _TAGS_ON_A_PAGE = 50
 _MAX_DOWNLOAD_SECONDS = 25.0
@@ -76,7 +75,6 @@ class GroupPages:
             "tags.html",
             tags=shown,
             first=first,
-            max_links_for_graph=_MAX_LINKS_FOR_GRAPH,
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
             view=view,
             dates=period and format_period(period),
@@ -126,7 +124,7 @@ class GroupPages:
 
     async def _start_of_all_time(self, principal: Principal, group: LinkGroup) -> date | None:
         """Return when the first link was created, or None if the group is too large or too old for a graph."""
-        if len(group.codes) > _MAX_LINKS_FOR_GRAPH:
+        if len(group.codes) > MAX_LINKS_FOR_GRAPH:
             return None
         links = (await find_links(self._links, principal, group.codes)).values()
         zone, today = self._analytics.calendar.zone, self._analytics.calendar.today

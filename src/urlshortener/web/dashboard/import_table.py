@@ -241,6 +241,8 @@ def _with_field_names(names: Sequence[str]) -> Sequence[str]:
     labels = {**COLUMNS, "code": Message("Code")}  # spreadsheets use this name, not the longer label
     by_label = {translate(labels[column]).lower(): column for column in missing}
     fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}
+    if "title" in map(plain_name, names):  # otherwise, a column "Name" contains titles
+        fields |= {name: "code" for name in names if plain_name(name) == "name"}
     renamed: list[str] = []
     for name in names:
         field = fields.get(name)

@@ -27,7 +27,7 @@ from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
 from urlshortener.web.dashboard import HOME, IMPORT_RESULT, QR_CODES, TAGS
-from urlshortener.web.dashboard.clicks_view import calendar_periods
+from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, calendar_periods
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
     ROLE_NAMES,
@@ -228,6 +228,7 @@ _TEMPLATES.globals |= {
     "short_target": short_target,
     "is_loopback": is_loopback,
     "max_group_links": MAX_LINKS,
+    "max_links_for_graph": MAX_LINKS_FOR_GRAPH,
     "max_ranked_links": MAX_RANKED_LINKS,
     "max_tag_length": MAX_TAG_LENGTH,
     "languages": LANGUAGES,

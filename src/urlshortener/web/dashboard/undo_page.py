@@ -11,7 +11,7 @@ from starlette.responses import Response
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.errors import InvalidParameter
-from urlshortener.links.bulk_undo import BulkUndo, UndoScope, UndoStep
+from urlshortener.links.bulk_undo import BulkUndo, UndoPlan, UndoScope, UndoStep
 from urlshortener.links.history import ActivityFilter, ChangeCursor
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
@@ -19,7 +19,7 @@ from urlshortener.principal import Principal
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard import UNDO
 from urlshortener.web.dashboard.activity import Access, format_change_cursor, parse_change_cursor, read_name
-from urlshortener.web.dashboard.change_descriptions import describe
+from urlshortener.web.dashboard.change_descriptions import count_fitting, describe
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
@@ -47,13 +47,15 @@ class _Progress:
         review = [code for name, code in fields if name == "review"][:_MAX_LISTED_FOR_REVIEW]
         return cls(disabled, undone, incomplete, review, parse_change_cursor(values.get("cursor", "")))
 
-    def after(self, step: UndoStep, review: Sequence[str]) -> "_Progress":
+    def after(self, step: UndoStep, review: Sequence[UndoPlan]) -> "_Progress":
+        urgent = [plan.link.code for plan in review if plan.has_unknown_url]  # these links may still be hijacked
+        others = [plan.link.code for plan in review if not plan.has_unknown_url]
         disabled = sum(plan.is_new for plan in step.plans)
         return _Progress(
             self.disabled + disabled,
             self.undone + len(step.plans) - disabled - len(review),
             self.incomplete + len(review),
-            [*self.review, *review][:_MAX_LISTED_FOR_REVIEW],
+            [*urgent, *self.review, *others][:_MAX_LISTED_FOR_REVIEW],
             step.next,
         )
 
@@ -80,21 +82,23 @@ class UndoPage:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show what would be undone. After the last step, show the result."""
         scope = _read_scope(request, principal)
+        people, keys = await self._people.list(principal), await self._keys.list(principal)
+        access = Access.of(scope.author, people, keys, self._now())
         if "undone" in request.query_params:
             done = _Progress.read(request.query_params.multi_items())
             links = await self._links.get_many(principal, done.review)
-            return await render("undo_result.html", name=scope.author, done=done, links=links.values())
-        people, keys = await self._people.list(principal), await self._keys.list(principal)
+            return await render("undo_result.html", name=scope.author, access=access, done=done, links=links.values())
+        step = await self._undo.plan_step(scope)
         before = ChangeCursor(scope.since, "", 0)
         return await render(
             "undo.html",
             name=scope.author,
             since=scope.since,
             action=_url(scope),
-            access=Access.of(scope.author, people, keys, self._now()),
-            step=await self._undo.plan_step(scope),
+            access=access,
+            step=step,
             last_kept=await self._links.activity(principal, ActivityFilter(scope.author), 1, before),
-            max_shown=_MAX_SHOWN_PLANS,
+            max_shown=count_fitting(plan.fields for plan in step.plans[:_MAX_SHOWN_PLANS]),
             describe=describe,
             zone=reader_zone(request),
         )

@@ -25,7 +25,7 @@ PARAMETERS = {
 
 _PLAIN = re.compile(r"[^{};]+")  # escaping these characters could change the meaning of a query
 _SEARCHED_LINKS = 100
-_MAX_CAMPAIGNS = 4
+_MAX_CAMPAIGNS = 30
 _MAX_AGE = timedelta(minutes=1)
 _MAX_SECONDS = 0.5
 

@@ -483,7 +483,7 @@ function addRowMenus() {
 }
 
 document.addEventListener("click", ({ target }) => {
-  if (!target.matches(".more")) return;
+  if (!target.matches(".row-action .more")) return;
   const menu = target.popoverTargetElement;
   const row = target.closest("li");
   const isDisabled = Boolean(row.querySelector(".disabled"));
@@ -511,8 +511,10 @@ document.addEventListener("htmx:afterSettle", ({ detail }) => {
 });
 
 // The result of an action stays in view until the next selection or search.
-document.addEventListener("input", ({ isTrusted }) => {
-  if (isTrusted) document.querySelector(".message")?.classList.remove("sticky");
+document.addEventListener("input", ({ isTrusted, target }) => {
+  if (!isTrusted) return;
+  document.querySelector(".message")?.classList.remove("sticky");
+  if (target.closest(SEARCH_FORM)) document.querySelector(".reselect")?.remove(); // it would return to the earlier view
 });
 
 // Pressing Enter twice must not replace the new link with an error about the empty field.
@@ -550,6 +552,15 @@ function showTarget(form) {
 
 document.addEventListener("input", ({ target }) => {
   if (target.matches("#url, [name^=utm_]") && target.form?.querySelector("[data-target]")) showTarget(target.form);
+});
+
+// Analytics tools treat "Instagram" and "instagram" as different sources, so point out the spelling of other links.
+document.addEventListener("input", ({ target }) => {
+  if (!target.matches("[name^=utm_][list]")) return;
+  const known = [...target.list.options].map((option) => option.value);
+  const typed = target.value.trim();
+  const usual = !known.includes(typed) && known.find((value) => value.toLowerCase() === typed.toLowerCase());
+  target.list.nextElementSibling.textContent = usual ? texts().usualSpelling.replace("{}", () => usual) : "";
 });
 
 // The field for the target wraps a long URL, but Enter saves it as in the other fields.
