@@ -84,9 +84,7 @@ async def test_everything_since_a_chosen_action_is_undone(
     assert await found(browser, state="disabled") == ["bird"]
 
 
-async def act_at_random(
-    links: Links, clock: Clock, author: Principal, codes: Sequence[str], dice: Random, *, may_delete: bool
-) -> None:
+async def act_at_random(links: Links, clock: Clock, author: Principal, codes: Sequence[str], dice: Random) -> None:
     for _ in range(20):
         code = dice.choice(codes)
         changes = [
@@ -97,16 +95,16 @@ async def act_at_random(
         ]
         await links.service.restore(author, code, NO_CHANGE, NO_HOSTS)
         await links.service.update(author, code, dice.choice(changes), NO_HOSTS)
-        if may_delete and dice.random() < 0.3:
+        if dice.random() < 0.3:
             await links.service.delete(author, code)
         clock.advance(seconds=dice.choice([0, 1]))
     clock.advance(minutes=1)
 
 
-@pytest.mark.parametrize("names", [("key ci", "key ci"), ("key ci", "key second"), ("admin", "admin")], ids=", ".join)
+@pytest.mark.parametrize("author", [INTRUDER, ADMIN], ids=["somebody else", "the admin who undoes them"])
 @pytest.mark.parametrize("seed", range(5))
 async def test_any_sequence_of_actions_can_be_undone_in_parts(
-    browser: httpx.AsyncClient, links: Links, clock: Clock, names: Sequence[str], seed: int
+    browser: httpx.AsyncClient, links: Links, clock: Clock, author: Principal, seed: int
 ) -> None:
     dice, codes = Random(seed), [f"link{number}" for number in range(5)]
     await create(links, clock, *codes)
@@ -114,11 +112,11 @@ async def test_any_sequence_of_actions_can_be_undone_in_parts(
     await links.service.update(ADMIN, codes[1], Change(expires_at=clock() + timedelta(days=9), title="Cat"), NO_HOSTS)
     clock.advance(minutes=1)
     parts = []
-    for author in (replace(INTRUDER, name=name) for name in names):
+    for _ in range(2):
         parts.append((author.name, clock(), await live_links(links, *codes)))
         if not parts[1:]:
             await links.service.create(author, NewLink(EVIL, "new"), NO_HOSTS)
-        await act_at_random(links, clock, author, [*codes, "new"], dice, may_delete=author.name == names[1])
+        await act_at_random(links, clock, author, [*codes, "new"], dice)
 
     for name, since, before in reversed(parts):
         await confirm(browser, await preview(browser, since, name))
@@ -126,6 +124,35 @@ async def test_any_sequence_of_actions_can_be_undone_in_parts(
     await confirm(browser, await preview(browser, since, name))
     assert await live_links(links, *codes) == before
     assert "new" not in await found(browser, state="active")
+
+
+@pytest.mark.parametrize("seed", range(5))
+async def test_with_two_keys_and_undone_undos_a_hijacked_link_is_repaired_or_listed(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, seed: int
+) -> None:
+    dice, codes, names = Random(seed), [f"link{number}" for number in range(10)], [INTRUDER.name, "key second"]
+    since = await create(links, clock, *codes)
+    for _ in range(50):
+        author, url = replace(INTRUDER, name=dice.choice(names)), EVIL + dice.choice("123")
+        await links.service.update(author, dice.choice(codes), Change(url), NO_HOSTS)
+    for name in dice.choices([*names, "undo by admin"], k=4):
+        await confirm(browser, await preview(browser, since, name))
+    results = [text_of(await confirm(browser, await preview(browser, since, name))) for name in names * 2]
+    for code, link in (await live_links(links, *codes)).items():
+        assert link.target == GOOD or code in "".join(results[-2:])
+
+
+@pytest.mark.parametrize("state", ["disabled", "deleted"])
+async def test_a_colleague_can_repeat_what_the_intruder_did(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, state: str
+) -> None:
+    since, colleague = await create(links, clock, "cat"), replace(INTRUDER, name="bo@example.org")
+    off, on = BulkChange(enabled=False), BulkChange(enabled=True)
+    if state == "deleted":
+        off, on = BulkChange(delete=True), BulkChange(restore=True)
+    for principal, change in ((INTRUDER, off), (colleague, on), (colleague, off)):
+        await links.service.change_many(principal, ["cat"], change, NO_HOSTS)
+    assert "There is nothing to undo" in (await preview(browser, since)).text
 
 
 async def test_later_changes_by_others_are_kept(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
@@ -156,7 +183,7 @@ async def test_new_links_are_neither_restored_nor_enabled(
     assert await found(browser) == await found(browser, state="disabled") == ["dog"]
 
 
-@pytest.mark.parametrize("limit", ["_LINKS_IN_A_STEP", "_MAX_CHANGES"])
+@pytest.mark.parametrize("limit", ["_LINKS_PER_STEP", "_MAX_CHANGES"])
 async def test_many_links_are_changed_in_several_steps(
     browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch, limit: str
 ) -> None:
@@ -222,7 +249,7 @@ async def test_many_requests_cannot_keep_a_link_hijacked(
     is_enabled: bool,
 ) -> None:
     monkeypatch.setattr(bulk_undo, "_FIRST_CHANGES", 3)
-    monkeypatch.setattr(bulk_undo, "_CHANGES_IN_A_PAGE", 3)
+    monkeypatch.setattr(bulk_undo, "_HISTORY_PAGE_SIZE", 3)
     monkeypatch.setattr(bulk_undo, "_MAX_CHANGES", 12)
     since = await create(links, clock, "cat")
     for number in range(21):  # most of these requests change nothing

@@ -161,9 +161,14 @@ async def test_chosen_columns_are_used_when_the_links_are_created(browser: httpx
     assert 'https://example.com/?utm_medium=poster,"A, ""B""",,"bonn,sale"' in exported.text
 
 
-@pytest.mark.parametrize(("names", "code"), [("Name,Title", "cat"), ("Name,Note", ""), ("Name,Code", "dog")])
-async def test_a_name_beside_a_title_is_the_code(browser: httpx.AsyncClient, names: str, code: str) -> None:
-    page = await check(browser, f"url,{names}\nhttps://example.com/,cat,dog")
+@pytest.mark.parametrize(
+    ("names", "name", "code"),
+    [("Name,Title", "cat", "cat"), ("Name,Title", "Anna", ""), ("Name,Note", "cat", ""), ("Name,Code", "cat", "dog")],
+)
+async def test_a_name_beside_a_title_can_be_the_code(
+    browser: httpx.AsyncClient, names: str, name: str, code: str
+) -> None:
+    page = await check(browser, f"url,{names}\nhttps://example.com/,{name},dog")
     assert ("code", code) in _Form(page.text).fields
 
 

@@ -23,9 +23,9 @@ from urlshortener.principal import Principal
 _UNDO_PREFIX = "undo by "
 
 # A change can have 40 kB, so these limits also bound the memory that a step needs.
-_LINKS_IN_A_STEP = 100
+_LINKS_PER_STEP = 100
 _FIRST_CHANGES = 5  # read for all links of a step together
-_CHANGES_IN_A_PAGE = 100
+_HISTORY_PAGE_SIZE = 100
 _MAX_CHANGES = 1_000  # read per link; a step also ends after reading this many
 
 
@@ -48,7 +48,7 @@ class UndoPlan:
     fields: Mapping[str, tuple[Any, Any]] = field(default_factory=dict)  # earlier and current values, as in LinkChange
     is_new: bool = False  # whether the author has created the link within the scope
     needs_review: bool = False  # whether a part cannot be undone automatically
-    has_unknown_url: bool = False  # whether another person or key has set a URL after the author; this needs a review
+    has_untrusted_url: bool = False  # whether the link may still be hijacked afterwards; this needs a review
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,23 +69,24 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
     """Return the plan for a link, or None if there is nothing to undo."""
     changes = [change for change in reversed(history.changes) if change.changed_at >= scope.since]
     if history.created_by == scope.author and history.created_at >= scope.since:
-        is_harmless = link.is_deleted or not link.enabled or _is_approved(changes, scope, "enabled")
+        is_harmless = link.is_deleted or not link.enabled or _is_approved(changes, scope)
         return None if is_harmless else UndoPlan(link, link.created_at, {}, is_new=True)
     first = next((change.changed_at for change in changes if change.changed_by == scope.author), scope.since)
     if not _covers(history, scope.since):  # the earlier target is unknown
-        is_repaired = _is_approved(changes, scope, "enabled") or _is_approved(changes, scope, "target")
+        is_repaired = _is_approved(changes, scope)
         return None if is_repaired else UndoPlan(link, first, {"enabled": False}, needs_review=True)
-    edits = {key: _without_reverted(each, scope) for key, each in _edits_by_field(changes).items()}
-    fields = _net_changes(link, edits, scope.author)
+    edits = _edits_by_field(changes)
+    fields = _net_changes(link, edits, scope)
+    has_untrusted_url = any(_is_untrusted(edits[name, ""], scope) for name in URL_FIELDS if (name, "") in edits)
     if link.is_deleted and "deleted_at" not in fields:  # it cannot be changed, but somebody may restore it later
-        return UndoPlan(link, first, {}, fields, needs_review=True) if URL_FIELDS & fields.keys() else None
-    has_unknown_url = any(_is_overwritten(edits.get((name, ""), []), scope) for name in URL_FIELDS)
+        is_hijacked = has_untrusted_url or URL_FIELDS & fields.keys()
+        return UndoPlan(link, first, {}, fields, needs_review=True) if is_hijacked else None
     values = {name: parse_value(name, old) for name, (old, _) in fields.items() if name != "deleted_at"}
     invalid = find_invalid_fields(values, link, now)
     valid = {name: value for name, value in values.items() if name not in invalid}
-    needs_review = has_unknown_url or bool(invalid)
-    plan = UndoPlan(link, first, valid, fields, needs_review=needs_review, has_unknown_url=has_unknown_url)
-    return plan if fields or has_unknown_url else None
+    needs_review = has_untrusted_url or bool(invalid)
+    plan = UndoPlan(link, first, valid, fields, needs_review=needs_review, has_untrusted_url=has_untrusted_url)
+    return plan if fields or has_untrusted_url else None
 
 
 def _covers(history: LinkHistory, since: datetime) -> bool:
@@ -93,17 +94,26 @@ def _covers(history: LinkHistory, since: datetime) -> bool:
     return history.next is None or history.changes[-1].changed_at < since
 
 
-def _is_approved(changes: Sequence[LinkChange], scope: UndoScope, name: str) -> bool:
-    """Whether the admin has changed this field after the author's last change. `changes` are oldest first."""
+def _is_approved(changes: Sequence[LinkChange], scope: UndoScope) -> bool:
+    """Whether the admin has enabled or disabled a link after the author's last change. `changes` are oldest first."""
     later = takewhile(lambda change: change.changed_by != scope.author, reversed(changes))
-    return next((change.changed_by for change in later if name in change.fields), None) == scope.admin.name
+    return next((change.changed_by for change in later if "enabled" in change.fields), None) == scope.admin.name
 
 
-def _is_overwritten(edits: Sequence[_Edit], scope: UndoScope) -> bool:
-    """Whether the value to keep was set after one by the author. The intruder may control that account too."""
-    since_author = dropwhile(lambda edit: edit.by != scope.author, edits)
-    others = [edit.by for edit in since_author if edit.by != scope.author]
-    return bool(others) and others[-1] != scope.admin.name
+def _is_untrusted(edits: Sequence[_Edit], scope: UndoScope) -> bool:
+    """Whether the URL that the undo leaves was introduced by the author, or set by another account after the author.
+
+    The intruder may control that account too. A URL that the admin has set is always trusted.
+    """
+    kept = _without_reverted(edits, scope, is_url=True)
+    final = _last_by_others(kept, scope.author)
+    introduced = {edit.new for edit in edits if edit.by == scope.author} - {edits[0].old}
+    is_later = final in dropwhile(lambda edit: edit.by != scope.author, kept)
+    return final.by != scope.admin.name and (is_later or final.new in introduced)
+
+
+def _last_by_others(edits: Sequence[_Edit], author: str) -> _Edit:
+    return [edit for edit in edits if edit.by != author][-1]
 
 
 def _edits_by_field(changes: Sequence[LinkChange]) -> Mapping[tuple[str, str], Sequence[_Edit]]:
@@ -121,20 +131,21 @@ def _edits_by_field(changes: Sequence[LinkChange]) -> Mapping[tuple[str, str], S
     return edits
 
 
-def _without_reverted(edits: Sequence[_Edit], scope: UndoScope) -> Sequence[_Edit]:
-    """Remove the edits that have been reverted, and those that reverted them. The result begins with the first value.
+def _without_reverted(edits: Sequence[_Edit], scope: UndoScope, *, is_url: bool) -> Sequence[_Edit]:
+    """Remove the edits that have been reverted, and those that reverted them. The first item has the original value.
 
-    An earlier undo may have restored one of the author's values, and so may a second key. It is still the author's.
+    If an earlier undo has restored one of the author's values, that value is still the author's. The same applies to a
+    URL that another account has changed and then changed back.
     """
     kept = [_Edit("", edits[0].old, edits[0].old)]
     for edit in edits:
-        # Only the latest edits by one name are reverted together. `start` is the position before them.
+        # Consecutive edits by one principal are reverted together. `start` is the position before them.
         start = max((place for place, each in enumerate(kept) if each.by != kept[-1].by), default=0)
         values = [each.new for each in kept[start:]]
-        is_kept = edit.by in (scope.author, scope.admin.name)
-        if edit.by.startswith(_UNDO_PREFIX) and not is_kept:
+        is_author_or_admin = edit.by in (scope.author, scope.admin.name)
+        if edit.by.startswith(_UNDO_PREFIX) and not is_author_or_admin:
             kept = kept[: start + values.index(edit.new) + 1] if edit.new in values else [edit]
-        elif (edit.by, edit.new) == (kept[-1].by, values[0]) and not is_kept:
+        elif is_url and (edit.by, edit.new) == (kept[-1].by, values[0]) and not is_author_or_admin:
             kept = kept[: start + 1]
         else:
             kept.append(edit)
@@ -142,12 +153,12 @@ def _without_reverted(edits: Sequence[_Edit], scope: UndoScope) -> Sequence[_Edi
 
 
 def _net_changes(
-    link: Link, edits: Mapping[tuple[str, str], Sequence[_Edit]], author: str
+    link: Link, edits: Mapping[tuple[str, str], Sequence[_Edit]], scope: UndoScope
 ) -> dict[str, tuple[Any, Any]]:
     """Return the last value by somebody else and the current value of each field in which they differ."""
     fields, has_tag = {}, dict.fromkeys(link.tags, True)
     for (name, tag), each in edits.items():
-        earlier = next(edit.new for edit in reversed(each) if edit.by != author)
+        earlier = _last_by_others(_without_reverted(each, scope, is_url=name in URL_FIELDS), scope.author).new
         if name == "tags":
             has_tag[tag] = earlier
         elif earlier != each[-1].new:
@@ -166,13 +177,13 @@ class BulkUndo:
     async def plan_step(self, scope: UndoScope, before: ChangeCursor | None = None) -> UndoStep:
         """Return the plans for up to 100 links, in the order of the author's last action, newest first."""
         selection = ActivityFilter(scope.author, scope.since, only_latest=True)
-        entries = await self._links.activity(scope.admin, selection, _LINKS_IN_A_STEP + 1, before)
-        codes = [entry.code for entry in entries[:_LINKS_IN_A_STEP]]
+        entries = await self._links.activity(scope.admin, selection, _LINKS_PER_STEP + 1, before)
+        codes = [entry.code for entry in entries[:_LINKS_PER_STEP]]
         links = await self._links.get_many(scope.admin, codes)
         histories = await self._links.histories(scope.admin, codes, _FIRST_CHANGES)
         plans, read = list[UndoPlan](), 0
         for position, entry in enumerate(entries):
-            if position == _LINKS_IN_A_STEP or read >= _MAX_CHANGES:
+            if position == _LINKS_PER_STEP or read >= _MAX_CHANGES:
                 return UndoStep(plans, entries[position - 1].cursor)
             if entry.code in links and entry.code in histories:  # otherwise, it has just been purged
                 history = await self._with_earlier_changes(scope, entry.code, histories[entry.code])
@@ -183,7 +194,7 @@ class BulkUndo:
     async def _with_earlier_changes(self, scope: UndoScope, code: str, history: LinkHistory) -> LinkHistory:
         """Add earlier pages to a history, until it covers the start of the scope."""
         while not _covers(history, scope.since) and len(history.changes) < _MAX_CHANGES:
-            page = await self._links.history(scope.admin, code, _CHANGES_IN_A_PAGE, history.next)
+            page = await self._links.history(scope.admin, code, _HISTORY_PAGE_SIZE, history.next)
             history = replace(page, changes=[*history.changes, *page.changes])
         return history
 

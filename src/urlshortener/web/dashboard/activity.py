@@ -22,7 +22,7 @@ from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
-from urlshortener.web.dashboard.change_descriptions import count_fitting, describe, find_change
+from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe, find_change
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
@@ -69,7 +69,7 @@ class ActivityPage:
         people, keys = await self._people.list(principal), await self._keys.list(principal)
         before = parse_change_cursor(request.query_params.get("before", ""))
         name, found = await self._find(principal, read_name(request), before)
-        entries = found[: count_fitting(entry.change.fields for entry in found[:_ENTRIES_ON_A_PAGE])]
+        entries = found[: count_that_fit(entry.change.fields for entry in found[:_ENTRIES_ON_A_PAGE])]
         codes = {entry.code for entry in entries}
         return await render(
             "activity.html",

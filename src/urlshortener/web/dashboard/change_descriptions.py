@@ -51,7 +51,7 @@ def describe(fields: Mapping[str, tuple[Any, Any]], zone: tzinfo, max_text_lengt
     return Markup().join([*(part + (" " if part.endswith("</span>") else separator) for part in others), last])
 
 
-def count_fitting(changes: Iterable[Mapping[str, tuple[Any, Any]]]) -> int:
+def count_that_fit(changes: Iterable[Mapping[str, tuple[Any, Any]]]) -> int:
     """Return how many of these changes can be described on one page without making it too large."""
     lengths = (sum(min(len(str(value)), _MAX_LENGTH) for value in chain(*fields.values())) for fields in changes)
     return sum(total <= _MAX_LENGTH_OF_PAGE for total in accumulate(lengths))

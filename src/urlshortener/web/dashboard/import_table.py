@@ -53,6 +53,7 @@ _DATE_NAMES = {
     **dict.fromkeys(("start", "startdate", "firstday"), "starts_at"),
     **dict.fromkeys(("end", "enddate", "lastday", "lastdayexpiry"), "expires_at"),
 }
+_CODE = re.compile("[a-z0-9_-]*")
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
 _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
 
@@ -89,7 +90,7 @@ class LinkTable:
             raise InvalidBody(Message("There are no rows below the names of the columns."))
         if len(rows) > MAX_ROWS:
             raise InvalidBody(Message("The table has more than %(max)s links. %(advice)s", max=MAX_ROWS, advice=ADVICE))
-        names = _with_url(_with_field_names(table.names), rows)
+        names = _with_url(_with_field_names(table.names, rows), rows)
         unknown = {*unknown_columns(names), *redundant_columns(names)}
         fields = match_columns(["" if name in unknown else name for name in names])
         parameters = _parameter_columns(names, rows)
@@ -234,15 +235,17 @@ def _values(
     return values
 
 
-def _with_field_names(names: Sequence[str]) -> Sequence[str]:
+def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[str]:
     """Replace the labels of the page with the names of their fields, unless the table already has that field."""
     unknown = unknown_columns(names)
     missing = [column for column in COLUMNS if not any(find(name, [column]) for name in names)]
     labels = {**COLUMNS, "code": Message("Code")}  # spreadsheets use this name, not the longer label
     by_label = {translate(labels[column]).lower(): column for column in missing}
     fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}
-    if "title" in map(plain_name, names):  # otherwise, a column "Name" contains titles
-        fields |= {name: "code" for name in names if plain_name(name) == "name"}
+    for place, name in enumerate(names if "title" in map(plain_name, names) else ()):
+        cells = (cell for row in rows for cell in row.cells[place : place + 1])
+        if plain_name(name) == "name" and all(map(_CODE.fullmatch, cells)):  # otherwise, these may be names of people
+            fields[name] = "code"
     renamed: list[str] = []
     for name in names:
         field = fields.get(name)

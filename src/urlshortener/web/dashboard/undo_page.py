@@ -19,7 +19,7 @@ from urlshortener.principal import Principal
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard import UNDO
 from urlshortener.web.dashboard.activity import Access, format_change_cursor, parse_change_cursor, read_name
-from urlshortener.web.dashboard.change_descriptions import count_fitting, describe
+from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
@@ -48,8 +48,8 @@ class _Progress:
         return cls(disabled, undone, incomplete, review, parse_change_cursor(values.get("cursor", "")))
 
     def after(self, step: UndoStep, review: Sequence[UndoPlan]) -> "_Progress":
-        urgent = [plan.link.code for plan in review if plan.has_unknown_url]  # these links may still be hijacked
-        others = [plan.link.code for plan in review if not plan.has_unknown_url]
+        urgent = [plan.link.code for plan in review if plan.has_untrusted_url]  # these links may still be hijacked
+        others = [plan.link.code for plan in review if not plan.has_untrusted_url]
         disabled = sum(plan.is_new for plan in step.plans)
         return _Progress(
             self.disabled + disabled,
@@ -98,7 +98,7 @@ class UndoPage:
             access=access,
             step=step,
             last_kept=await self._links.activity(principal, ActivityFilter(scope.author), 1, before),
-            max_shown=count_fitting(plan.fields for plan in step.plans[:_MAX_SHOWN_PLANS]),
+            max_shown=count_that_fit(plan.fields for plan in step.plans[:_MAX_SHOWN_PLANS]),
             describe=describe,
             zone=reader_zone(request),
         )
