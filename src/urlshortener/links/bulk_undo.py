@@ -138,16 +138,20 @@ def _without_reverted(edits: Sequence[_Edit], scope: UndoScope, *, is_url: bool)
     URL that another account has changed and then changed back.
     """
     kept = [_Edit("", edits[0].old, edits[0].old)]
+    starts = [0]  # for each kept edit, the position before the consecutive edits by its principal
     for edit in edits:
-        # Consecutive edits by one principal are reverted together. `start` is the position before them.
-        start = max((place for place, each in enumerate(kept) if each.by != kept[-1].by), default=0)
-        values = [each.new for each in kept[start:]]
-        is_author_or_admin = edit.by in (scope.author, scope.admin.name)
-        if edit.by.startswith(_UNDO_PREFIX) and not is_author_or_admin:
-            kept = kept[: start + values.index(edit.new) + 1] if edit.new in values else [edit]
-        elif is_url and (edit.by, edit.new) == (kept[-1].by, values[0]) and not is_author_or_admin:
-            kept = kept[: start + 1]
+        start, is_same_principal = starts[-1], edit.by == kept[-1].by
+        is_other = edit.by not in (scope.author, scope.admin.name)
+        if is_other and edit.by.startswith(_UNDO_PREFIX):
+            restored = next((place for place in range(start, len(kept)) if kept[place].new == edit.new), None)
+            if restored is None:  # it has also reverted earlier edits
+                kept, starts = [edit], [0]
+            else:
+                del kept[restored + 1 :], starts[restored + 1 :]
+        elif is_other and is_url and is_same_principal and edit.new == kept[start].new:
+            del kept[start + 1 :], starts[start + 1 :]
         else:
+            starts.append(start if is_same_principal else len(kept) - 1)
             kept.append(edit)
     return kept
 
