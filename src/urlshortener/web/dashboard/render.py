@@ -11,7 +11,7 @@ from datetime import UTC, tzinfo
 from functools import cache
 from importlib import resources
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
@@ -26,7 +26,7 @@ from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
-from urlshortener.web.dashboard import HOME, IMPORT_RESULT, QR_CODES, TAGS
+from urlshortener.web.dashboard import ACTIVITY, HOME, IMPORT_RESULT, QR_CODES, TAGS
 from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, calendar_periods
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
@@ -216,11 +216,16 @@ def tag_url(tag: str) -> str:
     return f"{TAGS}/{quote(tag, safe='')}"
 
 
+def _activity_url(name: str) -> str:
+    return f"{ACTIVITY}?{urlencode({'name': name})}"
+
+
 _TEMPLATES = load_templates(__package__)
 _TEMPLATES.globals |= {
     "static_url": _static_url,
     "link_url": link_url,
     "tag_url": tag_url,
+    "activity_url": _activity_url,
     "count_links": count_links,
     "calendar_periods": calendar_periods,
     "readable_url": readable_url,
