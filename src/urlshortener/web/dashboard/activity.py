@@ -14,8 +14,8 @@ from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKey, ApiKeys
 from urlshortener.accounts.people import People, Person
 from urlshortener.errors import InvalidRequest
 from urlshortener.link_key import is_link_key
-from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
-from urlshortener.links.link import Change, Link
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor
+from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import find_earlier_urls, plan_reversal
 from urlshortener.links.service import LinkService
@@ -35,15 +35,15 @@ _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
-    """The ways in which somebody can still make changes."""
+class Credentials:
+    """The accounts and valid keys with which somebody can still make changes."""
 
     people: Sequence[Person]
     keys: Sequence[ApiKey]  # with this name
     created_keys: Sequence[ApiKey]
 
     @classmethod
-    def of(cls, name: str, people: Sequence[Person], keys: Sequence[ApiKey], now: datetime) -> "Access":
+    def of(cls, name: str, people: Sequence[Person], keys: Sequence[ApiKey], now: datetime) -> "Credentials":
         valid = [key for key in keys if key.is_valid(now)]
         return cls(
             [person for person in people if person.email == name],
@@ -76,7 +76,7 @@ class ActivityPage:
             name=name,
             names=[*(person.email for person in people), *(key.principal_name for key in keys)][:_MAX_SUGGESTED_NAMES],
             page_url=_page_url(request),
-            access=Access.of(name, people, keys, self._now()),
+            credentials=Credentials.of(name, people, keys, self._now()),
             entries=entries,
             links=await self._links.get_many(principal, codes),
             histories=await self._links.histories(principal, codes, _SEARCHED_CHANGES),
@@ -116,19 +116,18 @@ class ActivityPage:
         if link is None or str(link.version) != form.get("version"):
             raise InvalidRequest(Message("The link has changed since you loaded this page. Reload it."))
         urls = None
-        if "author" in form and (history := await self._history(principal, link)):
+        if "author" in form:
+            history = await self._links.history(principal, link.code, _SEARCHED_CHANGES)
             urls = find_earlier_urls(link, history, form["author"])
         await self._links.restore(principal, link.code, Change(**(urls or {})), own_hosts)
 
     async def _undo(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
         link = await self._links.get(principal, form.get("undo", ""))
         if change := await find_change(self._links, principal, link.code, form.get("version", "")):
-            reversal = plan_reversal(change, link, await self._history(principal, link), self._now())
+            history = await self._links.history(principal, link.code, _SEARCHED_CHANGES)
+            reversal = plan_reversal(change, link, history, self._now())
             if reversal.is_possible:
                 await self._links.update(principal, link.code, reversal.change, own_hosts)
-
-    async def _history(self, principal: Principal, link: Link) -> LinkHistory | None:
-        return (await self._links.histories(principal, [link.code], _SEARCHED_CHANGES)).get(link.code)
 
 
 def read_name(request: Request) -> str:

@@ -53,7 +53,7 @@ _DATE_NAMES = {
     **dict.fromkeys(("start", "startdate", "firstday"), "starts_at"),
     **dict.fromkeys(("end", "enddate", "lastday", "lastdayexpiry"), "expires_at"),
 }
-_CODE = re.compile("[a-z0-9_-]*")
+_LIKELY_CODE = re.compile("[a-z0-9_-]*")  # a column "Name" with other cells may contain names of people
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
 _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
 
@@ -242,9 +242,10 @@ def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequenc
     labels = {**COLUMNS, "code": Message("Code")}  # spreadsheets use this name, not the longer label
     by_label = {translate(labels[column]).lower(): column for column in missing}
     fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}
-    for place, name in enumerate(names if "title" in map(plain_name, names) else ()):
+    has_title = "title" in map(plain_name, names)
+    for place, name in enumerate(names):
         cells = (cell for row in rows for cell in row.cells[place : place + 1])
-        if plain_name(name) == "name" and all(map(_CODE.fullmatch, cells)):  # otherwise, these may be names of people
+        if has_title and plain_name(name) == "name" and all(map(_LIKELY_CODE.fullmatch, cells)):
             fields[name] = "code"
     renamed: list[str] = []
     for name in names:

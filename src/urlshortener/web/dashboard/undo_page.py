@@ -18,7 +18,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard import UNDO
-from urlshortener.web.dashboard.activity import Access, format_change_cursor, parse_change_cursor, read_name
+from urlshortener.web.dashboard.activity import Credentials, format_change_cursor, parse_change_cursor, read_name
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
@@ -83,11 +83,13 @@ class UndoPage:
         """Show what would be undone. After the last step, show the result."""
         scope = _read_scope(request, principal)
         people, keys = await self._people.list(principal), await self._keys.list(principal)
-        access = Access.of(scope.author, people, keys, self._now())
+        credentials = Credentials.of(scope.author, people, keys, self._now())
         if "undone" in request.query_params:
             done = _Progress.read(request.query_params.multi_items())
             links = await self._links.get_many(principal, done.review)
-            return await render("undo_result.html", name=scope.author, access=access, done=done, links=links.values())
+            return await render(
+                "undo_result.html", name=scope.author, credentials=credentials, done=done, links=links.values()
+            )
         step = await self._undo.plan_step(scope)
         before = ChangeCursor(scope.since, "", 0)
         return await render(
@@ -95,7 +97,7 @@ class UndoPage:
             name=scope.author,
             since=scope.since,
             action=_url(scope),
-            access=access,
+            credentials=credentials,
             step=step,
             last_kept=await self._links.activity(principal, ActivityFilter(scope.author), 1, before),
             max_shown=count_that_fit(plan.fields for plan in step.plans[:_MAX_SHOWN_PLANS]),
