@@ -35,7 +35,7 @@ def test_numbers_move_without_disturbing_the_reader(chromium: Browser, system: S
         sign_in(page, system)
         click(system, code)
         open_clicks(page, system, f"/ui/links/{code}", 1)
-        page.get_by_text("Show the numbers").click()
+        page.get_by_text("Data table").click()
         page.get_by_title("Other periods").click()
         first_day = page.locator(".dates input").first
         first_day.fill("2026-01-02")
@@ -194,7 +194,7 @@ def test_an_update_does_not_scroll_the_page(chromium: Browser, system: System) -
     with new_page(chromium, viewport={"width": 1280, "height": 600}) as page:
         sign_in(page, system)
         open_clicks(page, system, f"/ui/links/{code}?period=7d", 1)
-        page.get_by_text("Share this view").click()
+        page.get_by_text("Share view").click()
         page.evaluate("scrollTo(0, 450)")  # the top of the clicks is now above the window
         click(system, code)
         expect(page.locator(".figures .main dd")).to_have_text("2", timeout=30_000)
@@ -208,7 +208,7 @@ def test_the_link_to_a_view_can_be_copied(chromium: Browser, system: System) -> 
         page.get_by_role("link", name="Clicks", exact=True).click()
         page.get_by_role("link", name="7 days").click()
         page.wait_for_url("**/ui/clicks?period=7d")
-        page.get_by_text("Share this view").click()
+        page.get_by_text("Share view").click()
         page.get_by_role("button", name="Copy the link to this view").click()
         expect(page.get_by_role("button", name="Copied")).to_be_visible()
         assert page.evaluate("navigator.clipboard.readText()") == page.url

@@ -152,7 +152,7 @@ def test_a_person_finds_out_where_clicks_come_from(chromium: Browser, system: Sy
         expect(clicks_by_people(page)).to_be_in_viewport()
         page.reload()  # the address contains all of this
         expect(page.get_by_role("link", name="Remove the filter Chrome")).to_be_visible()
-        page.get_by_text("Download as CSV").click()
+        page.get_by_text("Download", exact=True).click()
         with page.expect_download() as download:
             page.get_by_role("link", name="Browser", exact=True).click()
         assert "Chrome,2" in download.value.path().read_text(encoding="utf-8")
@@ -229,12 +229,12 @@ def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: 
     with new_page(chromium, has_errors=True) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/live")
-        state = page.locator(".live-systems dd").first
+        state = page.locator(".system").first
         page.route("**/ui/live", lambda route: route.fulfill(status=503))
         expect(state).to_have_text("unknown")
         expect(page.get_by_text("counted as they arrive")).to_be_hidden()
         page.unroute("**/ui/live")
-        expect(state).to_have_text("ok")
+        expect(state).to_contain_text("ok")
 
 
 def test_the_live_page_can_be_paused(chromium: Browser, system: System) -> None:

@@ -24,6 +24,7 @@ from urlshortener.principal import ADMIN, Principal, Role
 
 GOOD, EVIL = "https://example.com/", "https://evil.example/"
 UNDO = "/ui/activity/undo"
+COLLEAGUE = replace(INTRUDER, name="bo@example.org")
 
 
 async def create(links: Links, clock: Clock, *codes: str, by: Principal = ADMIN) -> datetime:
@@ -308,6 +309,56 @@ async def test_a_link_that_is_restored_in_the_meantime_still_gets_its_earlier_ta
     await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
     assert await undo.apply(scope, step, NO_HOSTS) == []
     assert (await links.service.get(ADMIN, "cat")).target == GOOD
+
+
+async def test_a_change_during_a_step_is_kept(links: Links, clock: Clock) -> None:
+    scope, undo = UndoScope(INTRUDER.name, await create(links, clock, "cat"), ADMIN), BulkUndo(links.service, clock)
+    await links.service.update(INTRUDER, "cat", Change(EVIL, title="Prize", tags=("spam",)), NO_HOSTS)
+    step = await undo.plan_step(scope)
+    await links.service.update(COLLEAGUE, "cat", Change(f"{GOOD}new", tags=("new",)), NO_HOSTS)
+    assert [plan.link.code for plan in await undo.apply(scope, step, NO_HOSTS)] == ["cat"]
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.target, link.title, link.tags) == (f"{GOOD}new", None, ("a", "new"))
+
+
+async def test_the_creation_of_a_deleted_link_can_be_chosen_as_the_start(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await links.service.create(INTRUDER, NewLink(EVIL, "prize"), NO_HOSTS)
+    clock.advance(seconds=5)
+    await links.service.delete(INTRUDER, "prize")
+    urls = re.findall(r'href="([^"]*)">Undo this and everything', (await browser.get("/ui/activity?name=ci")).text)
+    since_deletion, since_creation = [text_of(await browser.get(html.unescape(url))) for url in urls]
+    assert f"deleted the link Target: {EVIL}" in since_deletion and "kept" in since_deletion
+    assert "There is nothing to undo" in since_creation
+
+
+@pytest.mark.parametrize("disabled_by", [INTRUDER, ADMIN])
+async def test_enabling_many_links_before_the_undo_does_not_approve_them(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch, disabled_by: Principal
+) -> None:
+    monkeypatch.setattr(bulk_undo, "_MAX_CHANGES", 5)
+    since = await create(links, clock, "bank", "cat")
+    await links.service.create(INTRUDER, NewLink(EVIL, "prize"), NO_HOSTS)
+    for number in range(7):
+        await links.service.update(INTRUDER, "bank", Change(EVIL, title=str(number)), NO_HOSTS)
+    for principal, enabled in ((disabled_by, False), (ADMIN, True)):
+        await links.service.change_many(principal, ["bank", "cat", "prize"], BulkChange(enabled=enabled), NO_HOSTS)
+    assert f"bank disabled Target: {EVIL}" in text_of(await confirm(browser, await preview(browser, since)))
+    assert await found(browser, state="active") == ["cat"]
+
+
+async def test_a_restored_link_that_a_colleague_uses_is_listed_instead_of_deleted(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, "cat")
+    await links.service.delete(ADMIN, "cat")
+    clock.advance(minutes=1)
+    await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
+    await links.service.update(COLLEAGUE, "cat", Change(expired_url=f"{GOOD}next"), NO_HOSTS)
+    text = text_of(await confirm(browser, await preview(browser, clock())))
+    assert f"cat Target: {GOOD} Target after the end: {GOOD}next" in text
+    assert await found(browser) == ["cat"]
 
 
 async def test_typed_times_are_in_the_readers_zone(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:

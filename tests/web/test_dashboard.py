@@ -222,11 +222,11 @@ async def test_a_deleted_link_can_be_restored_from_the_list(browser: httpx.Async
     await shorten(browser, "https://example.com/", code="cat")
     deleted = await browser.post("/ui/links/cat", data={"delete": "yes"})
     page = await browser.get(deleted.headers["Location"])
-    assert "Deleted cat Undo" in text_of(page)
+    assert "Deleted /cat. Undo" in text_of(page)
     assert await found(browser) == []
     restored = await browser.post("/ui/change", data={"action": "restore", "code": "cat"})
     page = await browser.get(restored.headers["Location"])
-    assert "Restored 1 link." in text_of(page)
+    assert "Restored /cat." in text_of(page)
     assert not re.search('value="cat"[^>]* checked', page.text), "the next change would include the restored link"
     assert await found(browser) == ["cat"]
     assert "Deleted cat" not in text_of(await browser.get(deleted.headers["Location"]))

@@ -40,11 +40,11 @@ def hidden_fields(page: httpx.Response) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("fields", "message", "query", "codes"),
     [
-        ({"action": "add_tag", "tag": "Spring"}, "Added the tag to 2 links.", {"tag": "spring"}, {"dog", "cat1"}),
+        ({"action": "add_tag", "tag": "Spring"}, "tag to /cat1, /dog.", {"tag": "spring"}, {"dog", "cat1"}),
         ({"action": "remove_tag", "tag": "sale"}, "", {"tag": "sale"}, {"cat0", "cat2", "cat3", "cat4"}),
-        ({"action": "disable"}, "Disabled 2 links.", {"state": "disabled"}, {"dog", "cat1"}),
-        ({"action": "set_end", "end": "2026-12-24", "zone": "UTC"}, "Changed the last day of 2 links.", {}, None),
-        ({"action": "delete"}, "Deleted cat1, dog Undo", {}, {"cat0", "cat2", "cat3", "cat4"}),
+        ({"action": "disable"}, "Disabled /cat1, /dog.", {"state": "disabled"}, {"dog", "cat1"}),
+        ({"action": "set_end", "end": "2026-12-24", "zone": "UTC"}, "the last day of /cat1, /dog.", {}, None),
+        ({"action": "delete"}, "Deleted /cat1, /dog. Undo", {}, {"cat0", "cat2", "cat3", "cat4"}),
     ],
 )
 async def test_selected_links_are_changed_together(
@@ -53,6 +53,18 @@ async def test_selected_links_are_changed_together(
     assert message in await result_of(browser, await change(browser, **fields, code=["cat1", "dog"]))
     if codes is not None:
         assert {*await found(browser, **query)} == codes
+
+
+@pytest.mark.parametrize(
+    ("query", "message"),
+    [
+        ("count=4&changed=cat1&changed=cat2&changed=cat3&changed=dog", "4 links"),
+        ("count=1&changed=cat1&changed=cat2", "1 link"),
+        ("count=1&changed=Call+555+0100", "1 link"),
+    ],
+)
+async def test_only_a_few_known_links_are_named(browser: httpx.AsyncClient, query: str, message: str) -> None:
+    assert f"Added the tag to {message}." in text_of(await browser.get(f"/ui?done=add_tag&{query}"))
 
 
 @pytest.mark.parametrize("action", ["disable", "enable", "add_tag"])
@@ -68,9 +80,9 @@ async def test_enabling_counts_and_undoes_only_the_links_that_were_disabled(brow
     await change(browser, action="disable", code=["cat1", "cat2"])
     changed = await change(browser, action="enable", code=["cat1", "dog"])
     page = await browser.get(changed.headers["Location"])
-    assert "Enabled 1 link. Undo" in text_of(page)
+    assert "Enabled /cat1. Undo" in text_of(page)
     undo = dict(re.findall(r'name="(\w+)" value="(\w+)"', page.text.partition('id="undo"')[2].partition("</form>")[0]))
-    assert "Disabled 1 link." in await result_of(browser, await browser.post("/ui/change", data=undo))
+    assert "Disabled /cat1." in await result_of(browser, await browser.post("/ui/change", data=undo))
     assert {*await found(browser, state="disabled")} == {"cat1", "cat2"}
 
 
@@ -248,7 +260,7 @@ async def test_a_deleted_link_can_be_found_and_restored_later(browser: httpx.Asy
     page = await browser.get("/ui?state=deleted")
     assert 'aria-label="Restore dog"' in page.text
     assert "cat2" not in page.text
-    assert "Restored 1 link." in await result_of(
+    assert "Restored /dog." in await result_of(
         browser, await change(browser, "/ui/change?state=deleted", action="restore", code="dog")
     )
     assert "dog" in await found(browser)

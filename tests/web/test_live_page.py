@@ -27,17 +27,17 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
     await stats.record([access_event("cat", number, clock.at) for number in range(3)])
     page = text_of(await browser.get("/ui/live"))
-    assert "counted as they arrive" in page and "including bots3 Waiting to be counted0 Counted3" in page
+    assert "counted as they arrive" in page and "including bots3" in page
+    assert "Redirected 3 Waiting to be counted 0 Counted 3 Redis ok" in page
 
     async def fail(*_: Any) -> None:
         raise StoreUnavailable("Redis does not answer.")
 
     monkeypatch.setattr(stats, "days", fail)
     page = text_of(await browser.get("/ui/live"))
-    assert "including botsunknown Waiting to be countedunknown Counted3" in page
+    assert "Redirected unknown Waiting to be counted unknown Counted 3 Redis ok" in page
     assert "counted as they arrive" not in page
     assert "The counts cannot be read at the moment. These are from" in page
-    assert "Redisok" in page
     monkeypatch.undo()
     page = text_of(await browser.get("/ui/live"))
     assert "the number of waiting clicks is unknown" in page
@@ -52,10 +52,10 @@ async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
     await stats.record([access_event("cat", number, clock.at) for number in (1, 2)])
     clock.advance(seconds=1)
     page = text_of(await browser.get("/ui/live"))
-    assert "last minute shows 2 clicks" in page and "last 24 hours shows 3 clicks" in page
+    assert "last minute shows 2 clicks" in page and "3 clicks in the last 24 hours" in page
     clock.advance(hours=15)  # past midnight
     page = text_of(await browser.get("/ui/live"))
-    assert "Counted0" in page and "shows 2 clicks" in page
+    assert "Counted 0" in page and "shows 2 clicks" in page
 
 
 async def test_the_hours_are_labelled_in_the_time_zone_of_the_reader(
@@ -73,7 +73,7 @@ async def test_the_hours_include_all_spaces(
     at = clock.at - timedelta(hours=1)
     await stats.record([access_event("cat", 0, at), replace(access_event("dog", 1, at), space="team")])
     page = text_of(await browser.get("/ui/live"))
-    assert "Counted2" in page and "last 24 hours shows 2 clicks" in page
+    assert "Counted 2" in page and "2 clicks in the last 24 hours" in page
 
 
 async def test_the_page_names_the_links_that_were_just_clicked(
@@ -136,11 +136,11 @@ async def test_only_the_systems_are_shown_while_sessions_cannot_be_checked(
     async def fail(*_: Any) -> None:
         raise StoreUnavailable("PostgreSQL does not answer.")
 
-    assert "Counted" in text_of(await browser.get("/ui/live"))
+    assert "Counted 0" in text_of(await browser.get("/ui/live"))
     monkeypatch.setattr(sessions, "find", fail)
     page = text_of(await browser.get("/ui/live"))
-    assert "PostgreSQLunavailable Redisok" in page
-    assert "Counted" not in page
+    assert "Redirected unknown PostgreSQL unavailable Waiting to be counted unknown Counted unknown Redis ok" in page
+    assert "today" not in page
     unavailable = await browser.post("/ui", headers={"Accept": "text/html"})
     assert unavailable.status_code == 503
     assert "Reload this page in a moment" in text_of(unavailable)

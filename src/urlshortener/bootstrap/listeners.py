@@ -49,7 +49,7 @@ _SYSTEMS = {
     "postgresql": "PostgreSQL",
     "sqlite": "SQLite",
     "amqp": "RabbitMQ",
-    "in-process": Message("built-in"),
+    "in-process": Message("Built-in queue"),
     "redis": "Redis",
     "redis+sentinel": "Redis",
 }
@@ -111,9 +111,9 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
         public_url=public_url,
         examine=functools.partial(examine, stores.analytics),
         systems={
-            "links": Message("Links (%(system)s)", system=_SYSTEMS[settings.links_url.scheme]),
-            "events": Message("Queue (%(system)s)", system=_SYSTEMS[settings.events_url.scheme]),
-            "stats": Message("Counts (%(system)s)", system=_SYSTEMS[settings.stats_url.scheme]),
+            "links": _SYSTEMS[settings.links_url.scheme],
+            "events": _SYSTEMS[settings.events_url.scheme],
+            "stats": _SYSTEMS[settings.stats_url.scheme],
         },
         now=utc_now,
     )

@@ -22,11 +22,11 @@ from urlshortener.principal import Principal
 # Precedes the name of the admin in the history, so that a later undo can tell these changes from manual ones.
 _UNDO_PREFIX = "undo by "
 
-# A change can have 40 kB, so these limits also bound the memory that a step needs.
-_LINKS_PER_STEP = 100
+# A change can need 100 kB, so these limits also bound the memory of a step.
+_LINKS_PER_STEP = 50
 _FIRST_CHANGES = 5  # read for all links of a step together
-_HISTORY_PAGE_SIZE = 100
-_MAX_CHANGES = 1_000  # read per link; a step also ends after reading this many
+_HISTORY_PAGE_SIZE = 50
+_MAX_CHANGES = 300  # read per link; a step also ends after reading this many
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,12 +81,15 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
     if link.is_deleted and "deleted_at" not in fields:  # it cannot be changed, but somebody may restore it later
         is_hijacked = has_untrusted_url or URL_FIELDS & fields.keys()
         return UndoPlan(link, first, {}, fields, needs_review=True) if is_hijacked else None
+    is_in_use = "deleted_at" in fields and not link.is_deleted and _is_changed_since_restored(changes, scope)
+    if is_in_use:  # deleting it again would discard the work of somebody else
+        del fields["deleted_at"]
     values = {name: parse_value(name, old) for name, (old, _) in fields.items() if name != "deleted_at"}
     invalid = find_invalid_fields(values, link, now)
     valid = {name: value for name, value in values.items() if name not in invalid}
-    needs_review = has_untrusted_url or bool(invalid)
+    needs_review = has_untrusted_url or is_in_use or bool(invalid)
     plan = UndoPlan(link, first, valid, fields, needs_review=needs_review, has_untrusted_url=has_untrusted_url)
-    return plan if fields or has_untrusted_url else None
+    return plan if fields or needs_review else None
 
 
 def _covers(history: LinkHistory, since: datetime) -> bool:
@@ -95,9 +98,24 @@ def _covers(history: LinkHistory, since: datetime) -> bool:
 
 
 def _is_approved(changes: Sequence[LinkChange], scope: UndoScope) -> bool:
-    """Whether the admin has enabled or disabled a link after the author's last change. `changes` are oldest first."""
+    """Whether an undo has disabled a link after the author's last change, and the admin has then enabled it.
+
+    Before an undo, the admin may have enabled many links without looking at them. `changes` are oldest first.
+    """
     later = takewhile(lambda change: change.changed_by != scope.author, reversed(changes))
-    return next((change.changed_by for change in later if "enabled" in change.fields), None) == scope.admin.name
+    names = [change.changed_by for change in later if "enabled" in change.fields]
+    is_enabled = next(
+        (change.fields["enabled"][1] for change in reversed(changes) if "enabled" in change.fields), False
+    )
+    return is_enabled and names[:1] == [scope.admin.name] and any(name.startswith(_UNDO_PREFIX) for name in names)
+
+
+def _is_changed_since_restored(changes: Sequence[LinkChange], scope: UndoScope) -> bool:
+    """Whether somebody other than the author or an undo has changed a link since it was last restored."""
+    later = takewhile(lambda change: "deleted_at" not in change.fields, reversed(changes))
+    return any(
+        not (change.changed_by == scope.author or change.changed_by.startswith(_UNDO_PREFIX)) for change in later
+    )
 
 
 def _is_untrusted(edits: Sequence[_Edit], scope: UndoScope) -> bool:
@@ -179,7 +197,7 @@ class BulkUndo:
         self._now = now
 
     async def plan_step(self, scope: UndoScope, before: ChangeCursor | None = None) -> UndoStep:
-        """Return the plans for up to 100 links, in the order of the author's last action, newest first."""
+        """Return the plans for up to 50 links, in the order of the author's last action, newest first."""
         selection = ActivityFilter(scope.author, scope.since, only_latest=True)
         entries = await self._links.activity(scope.admin, selection, _LINKS_PER_STEP + 1, before)
         codes = [entry.code for entry in entries[:_LINKS_PER_STEP]]
@@ -210,8 +228,21 @@ class BulkUndo:
         admin = replace(scope.admin, name=_UNDO_PREFIX + scope.admin.name)
         if new := [plan.link.code for plan in step.plans if plan.is_new]:
             await self._links.change_many(admin, new, BulkChange(enabled=False), own_hosts)
-        plans = (plan for plan in step.plans if not plan.is_new)
-        return [plan for plan in plans if not await self._apply(admin, plan, own_hosts)]
+        review = []
+        for earlier_plan in (plan for plan in step.plans if not plan.is_new):
+            plan = await self._current_plan(scope, earlier_plan)
+            if plan and not await self._apply(admin, plan, own_hosts):
+                review.append(plan)
+        return review
+
+    async def _current_plan(self, scope: UndoScope, plan: UndoPlan) -> UndoPlan | None:
+        """Plan again if the link has changed during the step, for example because somebody has repaired it."""
+        code = plan.link.code
+        link = (await self._links.get_many(scope.admin, [code])).get(code)
+        if link is None or link.version == plan.link.version:
+            return plan
+        history = await self._links.history(scope.admin, code, _HISTORY_PAGE_SIZE)
+        return plan_undo(link, await self._with_earlier_changes(scope, code, history), scope, self._now())
 
     async def _apply(self, admin: Principal, plan: UndoPlan, own_hosts: OwnHosts) -> bool:
         link = plan.link

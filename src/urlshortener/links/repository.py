@@ -145,7 +145,7 @@ class LinkRepository(Protocol):
     async def activity(
         self, selection: ActivityFilter, limit: int, before: ChangeCursor | None = None, *, space: str = ""
     ) -> Sequence[ActivityEntry]:
-        """Read changes and creations, newest first. Changes to deleted links are included, but not their creation."""
+        """Read changes and creations, newest first. Deleted links are included, unless they were purged."""
         ...
 
     async def find_created(

@@ -19,7 +19,7 @@ from urlshortener.links.history import (
     changed_fields,
 )
 from urlshortener.links.link import PURGED_TARGET, Link
-from urlshortener.links.sql_selection import IS_NOT_DELETED
+from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE
 
 _HISTORY_COLUMNS = links.c.created_at, links.c.created_by, *link_changes.c
 _IS_NOT_PURGED = links.c.target != PURGED_TARGET
@@ -83,9 +83,11 @@ async def read_activity(
         links.c.created_at.label("changed_at"),
         links.c.created_by.label("changed_by"),
         literal_column("'{}'").label("changes"),
-    ).where(IS_NOT_DELETED)
+    )
+    # The index of creators has all links. Otherwise, deleted links are in an index of their own.
+    states = [IS_NOT_DELETED, IS_RESTORABLE] if selection.name is None else [_IS_NOT_PURGED]
     entries = []
-    for statement in (changes, creations):
+    for statement in (changes, *map(creations.where, states)):
         selected = _select_entries(statement, selection, before).where(without_index(links.c.space == space))
         entries += [ActivityEntry(row.code, _change_of(row)) for row in await connection.execute(selected.limit(limit))]
     return sorted(entries, key=lambda entry: entry.cursor, reverse=True)[:limit]

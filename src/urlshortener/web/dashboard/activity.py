@@ -69,7 +69,8 @@ class ActivityPage:
         people, keys = await self._people.list(principal), await self._keys.list(principal)
         before = parse_change_cursor(request.query_params.get("before", ""))
         name, found = await self._find(principal, read_name(request), before)
-        entries = found[: count_that_fit(entry.change.fields for entry in found[:_ENTRIES_ON_A_PAGE])]
+        count = count_that_fit((entry.code, entry.change.changed_by, entry.change.fields) for entry in found)
+        entries = found[: min(count, _ENTRIES_ON_A_PAGE)]
         codes = {entry.code for entry in entries}
         return await render(
             "activity.html",

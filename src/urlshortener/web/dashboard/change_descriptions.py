@@ -4,7 +4,7 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, tzinfo
-from itertools import accumulate, chain
+from itertools import accumulate, chain, starmap
 from typing import Any
 
 from markupsafe import Markup
@@ -19,7 +19,7 @@ from urlshortener.web.dashboard.render import truncate
 from urlshortener.web.translation import local_end, local_time, translate, translate_to_html
 
 _MAX_LENGTH = 200  # of a value
-_MAX_LENGTH_OF_PAGE = 4_000  # of all values; enough for a change of every field
+_MAX_LENGTH_OF_PAGE = 4_000  # of all values
 _URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own, so that two URLs are easy to compare
 _NAMES = {
     # Translators: this and the following names are the object in "changed %(field)s from ..."
@@ -51,10 +51,18 @@ def describe(fields: Mapping[str, tuple[Any, Any]], zone: tzinfo, max_text_lengt
     return Markup().join([*(part + (" " if part.endswith("</span>") else separator) for part in others), last])
 
 
-def count_that_fit(changes: Iterable[Mapping[str, tuple[Any, Any]]]) -> int:
-    """Return how many of these changes can be described on one page without making it too large."""
-    lengths = (sum(min(len(str(value)), _MAX_LENGTH) for value in chain(*fields.values())) for fields in changes)
-    return sum(total <= _MAX_LENGTH_OF_PAGE for total in accumulate(lengths))
+def count_that_fit(changes: Iterable[tuple[str, str, Mapping[str, tuple[Any, Any]]]]) -> int:
+    """Return how many changes can be described on one page without making it too large.
+
+    Each change consists of the code of its link, the name of its author, and its fields.
+    """
+    return sum(total <= _MAX_LENGTH_OF_PAGE for total in accumulate(starmap(_length_on_page, changes)))
+
+
+def _length_on_page(code: str, author: str, fields: Mapping[str, tuple[Any, Any]]) -> int:
+    values = sum(min(len(str(value)), _MAX_LENGTH) for value in chain(*fields.values()))
+    # The code and the name are repeated in URLs and forms.
+    return min(values + 2 * (len(code) + len(author.encode())), _MAX_LENGTH_OF_PAGE)
 
 
 def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_length: int) -> Message:

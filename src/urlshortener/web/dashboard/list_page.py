@@ -18,7 +18,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.csv_export import export_links
 from urlshortener.web.dashboard import HOME
-from urlshortener.web.dashboard.changes import FailedChange, Undo, message_of
+from urlshortener.web.dashboard.changes import FailedChange, Undo, message_of, name_links
 from urlshortener.web.dashboard.downloads import csv_headers
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import read_counts
@@ -39,7 +39,6 @@ from urlshortener.web.dashboard.qr_codes import (
     show_qr_codes,
 )
 from urlshortener.web.dashboard.render import (
-    count_links,
     is_partial,
     is_scripted,
     reader_zone,
@@ -56,7 +55,6 @@ from urlshortener.web.public_url import PublicUrl
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
-_MAX_NAMED_LINKS = 3  # in a message
 _MAX_URL_LENGTH = 80  # in an error message
 
 
@@ -82,8 +80,10 @@ class ListPages:
         The query parameter `like` has the code of a link with which to fill the form.
         """
         existing = await self._find_link(request, principal, "like")
-        form = similar_link_form(existing, reader_zone(request), self._now()) if existing else EMPTY_FORM
-        return await self._list_page(request, principal, form)
+        if existing is None:
+            return await self._list_page(request, principal, EMPTY_FORM)
+        form = similar_link_form(existing, reader_zone(request), self._now())
+        return await self._list_page(request, principal, {**form, "like": existing.code})
 
     async def create(self, request: Request, principal: Principal) -> Response:
         """Create a link. After an error, show the form again with everything that was typed.
@@ -245,6 +245,4 @@ class ListPages:
 
 
 def _deletion_message(codes: Sequence[str]) -> str:
-    return Message(
-        "Deleted %(name)s", name=", ".join(codes) if len(codes) <= _MAX_NAMED_LINKS else count_links(len(codes))
-    )
+    return Message("Deleted %(links)s.", links=name_links(codes, len(codes)))

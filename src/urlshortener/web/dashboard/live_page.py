@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
+from typing import NamedTuple
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -49,6 +50,11 @@ class LiveCounts:
         return [local_time(start, zone, "HH:mm") for start, _ in self.hours[::_HOURS_PER_LABEL]]
 
 
+class SystemState(NamedTuple):
+    name: str
+    state: str  # as in /ready
+
+
 class LivePage:
     """Reads the counts at most once a second, however many people look at the page. Only links are read each time.
 
@@ -90,7 +96,7 @@ class LivePage:
         return await render(
             "live.html",
             counts=self._counts,
-            systems=self._by_name(self._explainer.states()),
+            systems=self._with_names(self._explainer.states()),
             history=self._history,
             listed=await self._find_links(principal, dict(latest or self._recent_links.most_clicked())),
             has_recent_clicks=bool(latest),
@@ -107,7 +113,7 @@ class LivePage:
         It contains only the states of the systems, which /ready also shows to everybody.
         """
         states = {**self._explainer.states(), "links": "unavailable"}
-        return await render("live.html", counts=None, history=None, systems=self._by_name(states))
+        return await render("live.html", counts=None, history=None, systems=self._with_names(states))
 
     async def _find_links(self, principal: Principal, clicks: Mapping[str, int]) -> Sequence[tuple[Link, int]]:
         """Return the links with their clicks, except deleted ones. The result is empty during an outage."""
@@ -120,8 +126,8 @@ class LivePage:
             return []
         return [(links[code], count) for code, count in clicks.items() if code in links]
 
-    def _by_name(self, states: Mapping[str, str]) -> Mapping[str, str]:
-        return {name: states[key] for key, name in self._systems.items() if key in states}
+    def _with_names(self, states: Mapping[str, str]) -> Mapping[str, SystemState]:
+        return {key: SystemState(name, states[key]) for key, name in self._systems.items() if key in states}
 
     async def _read(self, loop_time: float) -> None:
         try:

@@ -100,7 +100,9 @@ class UndoPage:
             credentials=credentials,
             step=step,
             last_kept=await self._links.activity(principal, ActivityFilter(scope.author), 1, before),
-            max_shown=count_that_fit(plan.fields for plan in step.plans[:_MAX_SHOWN_PLANS]),
+            max_shown=min(
+                count_that_fit((plan.link.code, scope.author, plan.fields) for plan in step.plans), _MAX_SHOWN_PLANS
+            ),
             describe=describe,
             zone=reader_zone(request),
         )

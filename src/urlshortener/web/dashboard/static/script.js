@@ -300,6 +300,12 @@ document.addEventListener("htmx:afterSettle", ({ detail }) => {
 
 // ---- forms
 
+// Arrow keys change a closed `select` at each step, so the preview of an import then waits for its button.
+let isChoosingByKeyboard = false;
+for (const name of ["keydown", "pointerdown"]) {
+  document.addEventListener(name, () => { isChoosingByKeyboard = name === "keydown"; });
+}
+
 // Larger files would be refused only after they were sent.
 document.addEventListener("change", (event) => {
   const file = event.target.files?.[0];
@@ -319,6 +325,10 @@ for (const name of ["dragover", "drop"]) {
     field.dispatchEvent(new Event("change", { bubbles: true }));
   });
 }
+
+document.addEventListener("change", ({ target }) => {
+  if (target.matches("[name^=column-]") && !isChoosingByKeyboard) document.getElementById("update-preview").click();
+});
 
 // The table of an import keeps its position while it is corrected. The page after it begins at the top.
 document.addEventListener("htmx:afterSettle", ({ detail }) => {
