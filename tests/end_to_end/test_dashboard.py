@@ -231,10 +231,48 @@ def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: 
         page.goto(f"{pages_of(system)}/ui/live")
         state = page.locator(".system").first
         page.route("**/ui/live", lambda route: route.fulfill(status=503))
-        expect(state).to_have_text("unknown")
+        expect(state).to_have_text(re.compile(r"\w+ unknown"))
         expect(page.get_by_text("counted as they arrive")).to_be_hidden()
         page.unroute("**/ui/live")
         expect(state).to_contain_text("ok")
+
+
+def test_the_systems_open_when_a_problem_begins_and_stay_as_the_reader_leaves_them(
+    chromium: Browser, system: System
+) -> None:
+    has_problem = False
+
+    def respond(route: Route) -> None:
+        html = route.fetch().text()
+        route.fulfill(body=html.replace('id="steps"', 'id="steps" open data-problem') if has_problem else html)
+
+    def is_open_after_updates() -> bool:
+        for _ in range(2):
+            page.evaluate("new Promise(done => addEventListener('htmx:afterSettle', () => done(), {once: true}))")
+        return page.get_by_text("Waiting to be counted").is_visible()
+
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/live")
+        page.route("**/ui/live", respond)
+        assert not is_open_after_updates()
+        for has_problem in (True, False, True):
+            assert is_open_after_updates(), has_problem
+        _check(page)
+        page.get_by_text("Redirects, queue and systems").press("Enter")
+        assert not is_open_after_updates()
+        expect(page.get_by_text("Redirects, queue and systems")).to_be_focused()
+        page.unroute_all(behavior="ignoreErrors")
+
+
+def test_choosing_a_column_updates_the_preview_of_an_import(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.locator("#table").fill("url,Remark of the owner\nhttps://example.com/,For spring")
+        page.locator("form:has(#table) button").first.click()
+        page.get_by_label("Remark of the owner").select_option("note")
+        expect(page.get_by_label("Note, row")).to_have_value("For spring")
 
 
 def test_the_live_page_can_be_paused(chromium: Browser, system: System) -> None:
@@ -257,7 +295,7 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
             page.get_by_role("listitem").get_by_role("checkbox").nth(number).check()
         page.get_by_role("form", name="Change the selected links").get_by_label("Tag").fill("many changes")
         page.get_by_role("button", name="Add tag").click()
-        expect(page.get_by_text("Added the tag to 2 links.")).to_be_visible()
+        expect(page.get_by_text("Added the tag to /")).to_be_visible()
         page.get_by_role("link", name="many changes").first.click()
         listed = page.get_by_label("Links", exact=True).get_by_role("listitem")
         expect(listed).to_have_count(2)
@@ -265,7 +303,7 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
         page.get_by_label("Select all links on this page").check()
         page.get_by_role("button", name="Delete", exact=True).click()
         page.get_by_role("button", name="Undo").click()
-        expect(page.get_by_text("Restored 2 links.")).to_be_visible()
+        expect(page.get_by_text("Restored /")).to_be_visible()
         expect(listed).to_have_count(2)
 
 
@@ -355,9 +393,9 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         page.get_by_label("Person or API key").fill("Stolen")
         page.keyboard.press("Enter")
         expect(page.get_by_role("heading", name="Activity of key Stolen")).to_be_visible()
-        page.get_by_text("Undo", exact=True).first.click()
+        page.get_by_text("Undo only this").first.click()
         _check(page)
-        page.get_by_role("link", name="Undo this and everything they did afterwards").click()
+        page.get_by_role("link", name="Undo from here").first.click()
         for since, text in (
             ("2999-01-01T00:00", "There is nothing to undo"),
             ("2020-01-01T00:00", "This will be undone"),
@@ -469,6 +507,8 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
         _check(page)
         sign_in(page, system)
         _check(page)
+        expect(page.get_by_text("Add a title")).to_be_visible(visible="narrow" not in look)
+        page.get_by_label("Shorten a link").fill("h")  # phones show the options after the first character
         page.get_by_text("Add a title").click()
         page.get_by_label("Tags").fill("a tag, " + "a-long-tag-" * 5)
         code = shorten(page)

@@ -400,6 +400,7 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
             expect(page.get_by_role("button", name="Add tag")).to_be_hidden()
             page.get_by_text("Actions", exact=True).click()
         page.get_by_text("More actions").click()
+        page.get_by_label("Shorten a link").fill("h")
         page.get_by_text("Measure a campaign").click()
         _check(page)
         page.get_by_role("button", name="Delete", exact=True).click()

@@ -23,7 +23,7 @@ def test_clicks_wait_while_rabbitmq_does_not_answer_and_are_counted_afterwards(
             page.get_by_role("link", name="Live").click()
             assert Axe().run(page).violations_count == 0
             counted, waiting = (
-                page.locator("dl div").filter(has=page.get_by_text(name, exact=True)).locator("dd")
+                page.locator("dl div").filter(has=page.get_by_text(name, exact=True)).locator(".count")
                 for name in ("Counted", "Waiting to be counted")
             )
             expect(waiting).to_have_text("0")
@@ -31,7 +31,8 @@ def test_clicks_wait_while_rabbitmq_does_not_answer_and_are_counted_afterwards(
             for _ in range(7):
                 click(system, code)
             expect(waiting).to_have_text("7", timeout=30_000)
-            expect(page.get_by_text("will be counted later")).to_be_visible()
+            expect(waiting).to_be_visible()
+            expect(page.get_by_text("7 clicks are waiting.")).to_be_visible()
             own_rabbitmq.resume()
             expect(counted).to_have_text("7", timeout=60_000)
             expect(waiting).to_have_text("0")

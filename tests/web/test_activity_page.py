@@ -48,8 +48,9 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     assert follow(removed, "Activity") == url
 
     page = await browser.get(url)
-    assert f"cat current target {ANA} changed the target from https://example.com/ to https://evil.example/" in text_of(
-        page
+    assert (
+        f"cat still in effect {ANA} changed the target Before: https://example.com/ After: https://evil.example/"
+        in text_of(page)
     )
     assert "Undo this change to cat" in text_of(page)
     assert f"bird {ANA} created the link https://example.com/" in text_of(page)

@@ -110,7 +110,7 @@ async def test_the_page_of_a_link_describes_its_changes(browser: httpx.AsyncClie
         "Nov 23, 2026, 11:03 ana@example.org enabled the link; removed the title “Cat” "
         "Nov 23, 2026, 11:02 ana@example.org disabled the link; set the title to “Cat” "
         "Nov 23, 2026, 11:01 ana@example.org changed the target "
-        "from https://example.com/ to https://example.org/%3Cb%3E Restore the old target… "
+        "Before: https://example.com/ After: https://example.org/%3Cb%3E Restore the old target… "
         "Nov 23, 2026, 11:00 ana@example.org created the link"
     )
 

@@ -163,3 +163,20 @@ async def test_other_links_to_a_replaced_page_can_be_found(browser: httpx.AsyncC
     assert "dog" in await found(browser, **httpx.URL(follow(saved, "Find other links to the old page")).params)
     saved = await browser.get((await save(browser, "dog", url="https://example.com/new")).headers["Location"])
     assert await found(browser, **httpx.URL(follow(saved, "Find other links to the old page")).params) == ["cat"]
+
+
+async def test_a_link_with_a_mistyped_name_can_be_replaced(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/?utm_source=radio", code="bgas", title="Radio", note="For Q1")
+    page = await browser.get(follow(await browser.get("/ui/links/bgas?tab=settings"), "Use another name…"))
+    form = dict(
+        re.findall(
+            r'<input [^>]*name="(\w+)"[^>]* value="([^"]+)"',
+            page.text.partition("card shorten")[2].partition("</form>")[0],
+        )
+    )
+    assert {"code": "bgas", "replaces": "bgas", "title": "Radio", "note": "For Q1"}.items() <= form.items()
+    assert "Type the new name." in text_of(await browser.post("/ui", data=form))  # the name is taken
+    created = await browser.post("/ui", data=form | {"code": "bags"}, follow_redirects=True)
+    assert "The old link /bgas still exists, and keeps its clicks. Delete /bgas" in text_of(created)
+    await browser.post("/ui/links/bgas", data={"delete": "yes"})
+    assert "The old link" not in (await browser.get(created.url)).text

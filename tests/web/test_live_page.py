@@ -1,6 +1,5 @@
 """The page that shows how many clicks are answered, counted and waiting."""
 
-from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -52,10 +51,11 @@ async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
     await stats.record([access_event("cat", number, clock.at) for number in (1, 2)])
     clock.advance(seconds=1)
     page = text_of(await browser.get("/ui/live"))
-    assert "last minute shows 2 clicks" in page and "3 clicks in the last 24 hours" in page
+    assert "last minute shows 2 clicks" in page and "Since 10:003" in page
     clock.advance(hours=15)  # past midnight
     page = text_of(await browser.get("/ui/live"))
-    assert "Counted 0" in page and "shows 2 clicks" in page
+    assert "Counted 0" in page and "shows 2 clicks" in page and "Since 01:000" in page
+    assert '<path class="earlier" d="M' in (await browser.get("/ui/live")).text
 
 
 async def test_the_hours_are_labelled_in_the_time_zone_of_the_reader(
@@ -70,10 +70,10 @@ async def test_the_hours_include_all_spaces(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, sessions: Sessions, clock: Clock
 ) -> None:
     await ApiKeys(sessions._database, clock).create(admin_of("team"), "a key", Role.VIEWER)
-    at = clock.at - timedelta(hours=1)
+    at = clock.at
     await stats.record([access_event("cat", 0, at), replace(access_event("dog", 1, at), space="team")])
     page = text_of(await browser.get("/ui/live"))
-    assert "Counted 2" in page and "2 clicks in the last 24 hours" in page
+    assert "Counted 2" in page and "Since 10:002" in page
 
 
 async def test_the_page_names_the_links_that_were_just_clicked(
@@ -84,13 +84,13 @@ async def test_the_page_names_the_links_that_were_just_clicked(
         await shorten(browser, "https://example.com/", code=code, title=code)
     await stats.record([access_event("cat", 0, clock.at), access_event("dog", 1, clock.at)])
     page = text_of(await browser.get("/ui/live"))
-    assert "Just clicked" not in page and "Most clicked today" in page and "dog1" in page
+    assert "Just clicked Open a short link" in page and "dog1" in page
     await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0"), access_event("fox", 3, clock.at)])
-    page = text_of(await browser.get("/ui/live"))
-    assert "Clicks today /cat2 /fox1" in page
-    assert "dog" not in page
+    most_clicked, _, just_clicked = text_of(await browser.get("/ui/live")).partition("Just clicked")
+    assert "Clicks today /cat2 /fox1" in just_clicked
+    assert "dog" in most_clicked and "dog" not in just_clicked
     await browser.post("/ui/links/cat", data={"delete": "yes"})
-    assert "Clicks today /fox1" in text_of(await browser.get("/ui/live"))
+    assert "/cat" not in text_of(await browser.get("/ui/live"))
 
 
 def test_a_link_is_recent_for_a_minute_after_its_click() -> None:

@@ -37,7 +37,7 @@ _PROBLEMS: dict[int | str, tuple[str, str]] = {
     ),
     410: (
         Message("Link no longer available"),
-        Message("This link has expired, or was disabled or removed. Try again later, or ask the person who shared it."),
+        Message("This link has expired, or was disabled or removed. Ask the person who shared it for a new one."),
     ),
     429: (Message("Too many requests"), Message("Try again later.")),
     503: (

@@ -3,8 +3,9 @@
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime, tzinfo
 from functools import partial
+from itertools import groupby
 from urllib.parse import urlencode
 
 from starlette.requests import Request
@@ -79,6 +80,7 @@ class ActivityPage:
             page_url=_page_url(request),
             credentials=Credentials.of(name, people, keys, self._now()),
             entries=entries,
+            by_day=_by_day(entries, reader_zone(request)),
             links=await self._links.get_many(principal, codes),
             histories=await self._links.histories(principal, codes, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
@@ -129,6 +131,11 @@ class ActivityPage:
             reversal = plan_reversal(change, link, history, self._now())
             if reversal.is_possible:
                 await self._links.update(principal, link.code, reversal.change, own_hosts)
+
+
+def _by_day(entries: Sequence[ActivityEntry], zone: tzinfo) -> Sequence[tuple[date, Sequence[ActivityEntry]]]:
+    days = groupby(entries, lambda entry: entry.change.changed_at.astimezone(zone).date())
+    return [(day, list(of_day)) for day, of_day in days]
 
 
 def read_name(request: Request) -> str:

@@ -10,6 +10,7 @@ from typing import Any
 from markupsafe import Markup
 
 from urlshortener.links.history import LinkChange
+from urlshortener.links.reversal import URL_FIELDS
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -20,7 +21,8 @@ from urlshortener.web.translation import local_end, local_time, translate, trans
 
 _MAX_LENGTH = 200  # of a value
 _MAX_LENGTH_OF_PAGE = 4_000  # of all values
-_URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own, so that two URLs are easy to compare
+_URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own
+_OLD_AND_NEW_URL = Markup('<span class="changed-url urls">{0} <s>{2}</s> {1} <span>{3}</span></span>')
 _NAMES = {
     # Translators: this and the following names are the object in "changed %(field)s from ..."
     "target": Message("the target"),
@@ -76,7 +78,14 @@ def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_l
         return Message("set %(field)s to %(new)s", field=label, new=new)
     if not after:
         return Message("removed %(field)s %(old)s", field=label, old=old)
+    if name in URL_FIELDS:
+        return Message("changed %(field)s %(urls)s", field=label, urls=_compare_urls(before, after))
     return Message("changed %(field)s from %(old)s to %(new)s", field=label, old=old, new=new)
+
+
+def _compare_urls(before: str, after: str) -> Markup:
+    labels = (translate(label) for label in (Message("Before:"), Message("After:")))
+    return _OLD_AND_NEW_URL.format(*labels, truncate(before, _MAX_LENGTH), truncate(after, _MAX_LENGTH))
 
 
 def _format(name: str, value: Any, zone: tzinfo, max_text_length: int) -> str:
@@ -89,7 +98,7 @@ def _format(name: str, value: Any, zone: tzinfo, max_text_length: int) -> str:
     if name == "forward_query":
         value = translate(FORWARD_QUERY_LABELS[value])
     text = ", ".join(value) if name == "tags" else str(value)
-    if name in ("target", "expired_url"):
+    if name in URL_FIELDS:
         return _URL.format(truncate(text, _MAX_LENGTH))
     return Message("“%(text)s”", text=truncate(text, max_text_length))
 

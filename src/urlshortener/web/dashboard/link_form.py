@@ -76,7 +76,7 @@ def target_of(form: Mapping[str, str]) -> str:
 
 
 def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]:
-    """The fields of the form for a new link with the same target, campaign parameters, title, tags and last day.
+    """The fields of the form for a new link with the same target, campaign parameters, title, tags, note and end.
 
     The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters. A
     title that names the source is left out, because the new link usually has a different source.
@@ -89,6 +89,7 @@ def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]
         "url": url,
         "expires_at": _time_fields("expires_at", end, zone)["expires_at"],
         "title": "" if source and _has_word(title, source) else title,
+        "note": " ".join((link.note or "").splitlines()),
         "tags": ", ".join(tag for tag in link.tags if tag not in (campaign, source)),
         "campaign_tag": "on" if not campaign or campaign in link.tags else "",
         "source_tag": "on" if source in link.tags else "",

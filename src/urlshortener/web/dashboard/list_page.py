@@ -77,13 +77,16 @@ class ListPages:
     async def show_all(self, request: Request, principal: Principal) -> Response:
         """Show a form to create a link, and the links that match the filters in the URL.
 
-        The query parameter `like` has the code of a link with which to fill the form.
+        The query parameter `like` has the code of a link with which to fill the form. With `replace`, the new link is
+        meant to replace that link under another name.
         """
         existing = await self._find_link(request, principal, "like")
         if existing is None:
             return await self._list_page(request, principal, EMPTY_FORM)
-        form = similar_link_form(existing, reader_zone(request), self._now())
-        return await self._list_page(request, principal, {**form, "like": existing.code})
+        form = similar_link_form(existing, reader_zone(request), self._now()) | {"like": existing.code}
+        if "replace" in request.query_params:
+            form |= {"code": existing.code, "replaces": existing.code, "title": existing.title or ""}
+        return await self._list_page(request, principal, form)
 
     async def create(self, request: Request, principal: Principal) -> Response:
         """Create a link. After an error, show the form again with everything that was typed.
@@ -107,7 +110,8 @@ class ListPages:
                 raise
             return await self._list_page(request, principal, form, InvalidRequest(error.message))
         self._campaigns.add(link.target)
-        return redirect(f"{HOME}?{urlencode({'created': link.code})}")
+        replaces = {"replaces": form["replaces"]} if form.get("replaces") else {}
+        return redirect(f"{HOME}?{urlencode({'created': link.code, **replaces})}")
 
     async def _explain_taken(self, principal: Principal, error: CodeTaken) -> InvalidRequest:
         """Say which link has the code. If it is purged or belongs to another space, return the error unchanged."""
@@ -192,6 +196,7 @@ class ListPages:
             selected=failed.codes or request.query_params.getlist("selected"),
             changed=[link.code for link in page.links if link.code in changed],
             created=await self._find_link(request, principal, "created"),
+            replaced=await self._find_link(request, principal, "replaces"),
             message=_deletion_message(deleted) if deleted else message_of(request.query_params),
             undo=Undo("restore", deleted) if deleted else toggle,
             can_restore=request.query_params.get("done") == "delete",

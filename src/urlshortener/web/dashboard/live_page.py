@@ -1,7 +1,7 @@
 """The page "Live": how many clicks are answered, counted and waiting, and the state of each database."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
 from typing import NamedTuple
@@ -36,6 +36,7 @@ class LiveCounts:
     counted: int
     waiting: int | None
     hours: Sequence[tuple[datetime, int]]  # the start of each of the last 24 hours, and its counted clicks
+    hours_of_yesterday: int  # how many of these hours are before today
     is_current: bool = True
 
     @property
@@ -92,14 +93,15 @@ class LivePage:
         if self._reading is None or (self._reading.done() and loop_time - self._read_at > _KEPT_SECONDS):
             self._reading, self._read_at = asyncio.ensure_future(self._read(loop_time)), loop_time
         await asyncio.shield(self._reading)
-        latest = self._recent_links.latest()
+        latest, most_clicked = self._recent_links.latest(), self._recent_links.most_clicked()
+        links = await self._find_links(principal, {code for code, _ in (*latest, *most_clicked)})
         return await render(
             "live.html",
             counts=self._counts,
             systems=self._with_names(self._explainer.states()),
             history=self._history,
-            listed=await self._find_links(principal, dict(latest or self._recent_links.most_clicked())),
-            has_recent_clicks=bool(latest),
+            just_clicked=[(links[code], clicks) for code, clicks in latest if code in links],
+            most_clicked=[(links[code], clicks) for code, clicks in most_clicked if code in links],
             bars=bars,
             round_up=round_up,
             height=HEIGHT,
@@ -115,16 +117,15 @@ class LivePage:
         states = {**self._explainer.states(), "links": "unavailable"}
         return await render("live.html", counts=None, history=None, systems=self._with_names(states))
 
-    async def _find_links(self, principal: Principal, clicks: Mapping[str, int]) -> Sequence[tuple[Link, int]]:
-        """Return the links with their clicks, except deleted ones. The result is empty during an outage."""
+    async def _find_links(self, principal: Principal, codes: Collection[str]) -> Mapping[str, Link]:
+        """Return the links by code, except deleted ones. The result is empty during an outage."""
         if not self._counts or not self._counts.is_current:
-            return []
+            return {}
         try:
             async with asyncio.timeout(_MAX_LOOKUP_SECONDS):
-                links = await find_links(self._links, principal, clicks)
+                return await find_links(self._links, principal, codes)
         except (TimeoutError, Unavailable):
-            return []
-        return [(links[code], count) for code, count in clicks.items() if code in links]
+            return {}
 
     def _with_names(self, states: Mapping[str, str]) -> Mapping[str, SystemState]:
         return {key: SystemState(name, states[key]) for key, name in self._systems.items() if key in states}
@@ -141,5 +142,7 @@ class LivePage:
             return
         if waiting is None:
             self._unknown_at = loop_time
-        self._counts = LiveCounts(self._now(), counted, waiting, hours[-_SHOWN_HOURS:])
+        hours, calendar = hours[-_SHOWN_HOURS:], self._analytics.calendar
+        of_yesterday = sum(start.astimezone(calendar.zone).date() < calendar.today for start, _ in hours)
+        self._counts = LiveCounts(self._now(), counted, waiting, hours, of_yesterday)
         self._history.add(loop_time, counted, waiting or 0)

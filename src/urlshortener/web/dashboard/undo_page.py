@@ -92,6 +92,7 @@ class UndoPage:
             )
         step = await self._undo.plan_step(scope)
         before = ChangeCursor(scope.since, "", 0)
+        last_kept = await self._links.activity(principal, ActivityFilter(scope.author), 1, before)
         return await render(
             "undo.html",
             name=scope.author,
@@ -99,7 +100,8 @@ class UndoPage:
             action=_url(scope),
             credentials=credentials,
             step=step,
-            last_kept=await self._links.activity(principal, ActivityFilter(scope.author), 1, before),
+            last_kept=last_kept,
+            kept_links=await self._links.get_many(principal, [entry.code for entry in last_kept]),
             max_shown=min(
                 count_that_fit((plan.link.code, scope.author, plan.fields) for plan in step.plans), _MAX_SHOWN_PLANS
             ),

@@ -746,16 +746,27 @@ if (knownZone() !== zoneOfPage) location.reload();
 
 // The page "Live"
 document.addEventListener("htmx:beforeRequest", (event) => {
-  if (event.target.id === "live" && (!isUpdating() || event.target.querySelector("a:focus-visible, a:active"))) event.preventDefault();
+  if (event.target.id === "live" && (!isUpdating() || event.target.querySelector("a:focus-visible, :is(a, summary):active"))) event.preventDefault();
 });
-document.addEventListener("htmx:afterSwap", (event) => {
-  if (event.target.id === "live") complain(""); // the service answers again
+// The steps open when a problem begins. They stay open until the reader closes them, so that one can watch it end.
+let previousSteps;
+document.addEventListener("htmx:beforeSwap", ({ target }) => {
+  if (target.id === "live") previousSteps = document.getElementById("steps");
+});
+document.addEventListener("htmx:afterSwap", ({ target }) => {
+  if (target.id !== "live") return;
+  const steps = document.getElementById("steps");
+  steps.open = previousSteps.open || steps.open && !("problem" in previousSteps.dataset);
+  complain(""); // the service answers again
 });
 // If an update fails, the page must not go on showing that everything works.
 for (const name of ["htmx:sendError", "htmx:responseError"]) {
   document.addEventListener(name, ({ target }) => {
     if (target.id !== "live") return;
-    for (const value of target.querySelectorAll("dd")) Object.assign(value, { textContent: target.dataset.unknown, className: "" });
+    for (const value of target.querySelectorAll("dd")) {
+      value.lastChild.textContent = ` ${target.dataset.unknown}`; // after the name of a system
+      value.classList.remove("saved", "error");
+    }
     target.querySelector(".live-summary")?.remove();
   });
 }
