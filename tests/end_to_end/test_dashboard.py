@@ -259,9 +259,9 @@ def test_the_systems_open_when_a_problem_begins_and_stay_as_the_reader_leaves_th
         for has_problem in (True, False, True):
             assert is_open_after_updates(), has_problem
         _check(page)
-        page.get_by_text("Redirects, queue and systems").press("Enter")
+        page.get_by_text("Technical details").press("Enter")
         assert not is_open_after_updates()
-        expect(page.get_by_text("Redirects, queue and systems")).to_be_focused()
+        expect(page.get_by_text("Technical details")).to_be_focused()
         page.unroute_all(behavior="ignoreErrors")
 
 
@@ -350,8 +350,7 @@ def test_everything_works_without_javascript(chromium: Browser, system: System) 
         expect(page.get_by_role("listitem")).to_have_count(1)
         page.get_by_role("listitem").get_by_role("link").first.click()
         page.get_by_role("link", name="Settings", exact=True).click()
-        page.get_by_text("Delete this link").click()
-        page.get_by_role("button", name=f"Delete {code}").click()
+        page.get_by_role("button", name="Delete", exact=True).click()
         expect(page.get_by_role("link", name=code)).to_have_count(0)
         open_menu(page, "Account").get_by_role("button", name="Sign out").click()
         expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
@@ -393,9 +392,9 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         page.get_by_label("Person or API key").fill("Stolen")
         page.keyboard.press("Enter")
         expect(page.get_by_role("heading", name="Activity of key Stolen")).to_be_visible()
-        page.get_by_text("Undo only this").first.click()
+        page.get_by_text("Undo", exact=True).first.click()
         _check(page)
-        page.get_by_role("link", name="Undo from here").first.click()
+        page.get_by_role("link", name="Undo this and all their newer").click()
         for since, text in (
             ("2999-01-01T00:00", "There is nothing to undo"),
             ("2020-01-01T00:00", "This will be undone"),

@@ -71,10 +71,10 @@ async def test_everything_since_a_chosen_action_is_undone(
     await links.service.delete(INTRUDER, "dog")
     await links.service.create(INTRUDER, NewLink(EVIL, "bird"), NO_HOSTS)
 
-    urls = re.findall(r'href="([^"]*)">Undo from here', (await browser.get("/ui/activity?name=ci")).text)
+    urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
     page = await browser.get(html.unescape(urls[3]))
-    assert f"cat key ci changed the target Before: {GOOD}new After: {EVIL}" in text_of(page)
-    assert f"dog (deleted) key ci changed the target Before: {GOOD} After: {EVIL} deleted the link" in text_of(page)
+    assert f"cat key ci changed the target Now: {EVIL} Will be: {GOOD}new" in text_of(page)
+    assert f"dog (deleted) key ci changed the target Now: {EVIL} Will be: {GOOD} deleted the link" in text_of(page)
     assert f"bird key ci created the link {EVIL}" in text_of(page)
     assert f"changed the target Before: {GOOD} After: {GOOD}new" in text_of(page).partition("will be kept")[2]
     assert "since=2026-11-23T10%3A01%3A00" in follow(page, "Undo this too")
@@ -327,7 +327,7 @@ async def test_the_creation_of_a_deleted_link_can_be_chosen_as_the_start(
     await links.service.create(INTRUDER, NewLink(EVIL, "prize"), NO_HOSTS)
     clock.advance(seconds=5)
     await links.service.delete(INTRUDER, "prize")
-    urls = re.findall(r'href="([^"]*)">Undo from here', (await browser.get("/ui/activity?name=ci")).text)
+    urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
     since_deletion, since_creation = [text_of(await browser.get(html.unescape(url))) for url in urls]
     assert f"deleted the link Target: {EVIL}" in since_deletion and "kept" in since_deletion
     assert "There is nothing to undo" in since_creation

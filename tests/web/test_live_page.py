@@ -13,6 +13,8 @@ from tests.web.pages import shorten, text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.delayed_clicks import DelayedClicks
+from urlshortener.analytics.link_clicks import LinkClicks
+from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import Role, admin_of
@@ -47,14 +49,14 @@ async def test_the_page_shows_the_clicks_that_were_counted_while_it_was_open(
 ) -> None:
     monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
     await stats.record([access_event("cat", 0, clock.at)])
-    assert "Open a short link" in text_of(await browser.get("/ui/live"))
+    assert "last minute shows 0 clicks" in text_of(await browser.get("/ui/live"))
     await stats.record([access_event("cat", number, clock.at) for number in (1, 2)])
     clock.advance(seconds=1)
     page = text_of(await browser.get("/ui/live"))
-    assert "last minute shows 2 clicks" in page and "Since 10:003" in page
+    assert "last minute shows 2 clicks" in page
     clock.advance(hours=15)  # past midnight
     page = text_of(await browser.get("/ui/live"))
-    assert "Counted 0" in page and "shows 2 clicks" in page and "Since 01:000" in page
+    assert "Counted 0" in page and "shows 2 clicks" in page
     assert '<path class="earlier" d="M' in (await browser.get("/ui/live")).text
 
 
@@ -73,7 +75,7 @@ async def test_the_hours_include_all_spaces(
     at = clock.at
     await stats.record([access_event("cat", 0, at), replace(access_event("dog", 1, at), space="team")])
     page = text_of(await browser.get("/ui/live"))
-    assert "Counted 2" in page and "Since 10:002" in page
+    assert "Counted 2" in page and '<path d="M23' in (await browser.get("/ui/live")).text
 
 
 async def test_the_page_names_the_links_that_were_just_clicked(
@@ -82,22 +84,34 @@ async def test_the_page_names_the_links_that_were_just_clicked(
     monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
     for code in ("cat", "dog", "fox"):
         await shorten(browser, "https://example.com/", code=code, title=code)
+    assert "Latest clicks Open a short link" in text_of(await browser.get("/ui/live"))
     await stats.record([access_event("cat", 0, clock.at), access_event("dog", 1, clock.at)])
+    clock.advance(minutes=14)
     page = text_of(await browser.get("/ui/live"))
-    assert "Just clicked Open a short link" in page and "dog1" in page
-    await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0"), access_event("fox", 3, clock.at)])
-    most_clicked, _, just_clicked = text_of(await browser.get("/ui/live")).partition("Just clicked")
-    assert "Clicks today /cat2 /fox1" in just_clicked
-    assert "dog" in most_clicked and "dog" not in just_clicked
+    assert "Last click14 minutes ago" in page and "/dog14 minutes ago" in page and "/dog1 " in page
+    await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0")])
+    page = text_of(await browser.get("/ui/live"))
+    assert "Last click /catjust now /dog14 minutes ago Most clicked today LinkClicks today /cat2 /dog1" in page
     await browser.post("/ui/links/cat", data={"delete": "yes"})
     assert "/cat" not in text_of(await browser.get("/ui/live"))
+
+
+async def test_the_last_click_is_shown_even_if_it_was_before_today(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, sessions: Sessions, clock: Clock
+) -> None:
+    for code in ("cat", *(f"new{number}" for number in range(6))):
+        await shorten(browser, "https://example.com/", code=code, title=code)
+    await stats.record([access_event("cat", 0, clock.at)])
+    await LinkClicks(sessions._database).save([LinkStats("cat", 1, 0, 1, clock.at)])
+    clock.advance(days=2)
+    assert "/cat2 days ago Most clicked today No link has been clicked today." in text_of(await browser.get("/ui/live"))
 
 
 def test_a_link_is_recent_for_a_minute_after_its_click() -> None:
     recent = RecentLinks()
     for at, clicks in ((0, {}), (1, {"cat": 1}), (40, {"cat": 1, "dog": 2}), (62, {"cat": 1, "dog": 2})):
         recent.add(at, clicks)
-    assert recent.latest() == [("dog", 2)]
+    assert recent.latest() == ["dog"]
     recent.add(1_000, {"cat": 5, "dog": 2})  # nobody had the page open, so the time of these clicks is unknown
     assert recent.latest() == []
 
@@ -106,7 +120,7 @@ def test_a_new_click_replaces_the_link_that_was_clicked_longest_ago() -> None:
     recent = RecentLinks()
     for count in range(7):
         recent.add(count, {f"link-{number}": 10 - number for number in range(count)})
-    assert [code for code, _ in recent.latest()] == ["link-1", "link-2", "link-3", "link-4", "link-5"]
+    assert recent.latest() == ["link-1", "link-2", "link-3", "link-4", "link-5"]
 
 
 @pytest.mark.parametrize("interval", [1.0, 1.08, 6.0])

@@ -230,7 +230,7 @@ async def test_the_pages_offer_only_what_the_role_allows(visitor: httpx.AsyncCli
         Role.EDITOR: ["Shorten a link", "Edit"],
         Role.ADMIN: list(offers),
     }
-    assert [role for role, (_, page) in pages.items() if "Delete this link" in page] == [Role.EDITOR, Role.ADMIN]
+    assert [role for role, (_, page) in pages.items() if 'name="delete"' in page] == [Role.EDITOR, Role.ADMIN]
 
 
 async def test_admins_change_roles_and_remove_people(browser: httpx.AsyncClient, people: People) -> None:

@@ -209,7 +209,7 @@ def _describe_bots(stats: LinkStats | None) -> Sequence[str]:
     return [
         Message(
             "Since the link was created, %(bots)s of %(total)s clicks came from bots, such as search engines, "
-            "link previews and curl, so %(people)s came from people.",
+            "link previews, automated browsers and curl, so %(people)s came from people.",
             bots=stats.bots,
             total=stats.access_count,
             people=people,

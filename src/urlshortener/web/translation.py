@@ -43,6 +43,8 @@ _DATE_AND_TIME = Message("MMM d, y, HH:mm")
 # Translators: a date pattern
 DAY_AND_MONTH = Message("MMM d")
 
+_JUST_NOW = timedelta(seconds=5)
+
 _LANGUAGE = ContextVar("language", default=ENGLISH)
 
 _LOADER = ThreadPoolExecutor(1, "pages")  # a single thread, so that concurrent requests do not repeat the work
@@ -143,6 +145,15 @@ def recent_date(at: datetime, zone: tzinfo, now: datetime) -> str:
     return _format_day(local.date(), DAY_AND_MONTH if local.year == today.year else _DATE, _LANGUAGE.get())
 
 
+def time_ago(at: datetime, now: datetime) -> str:
+    """Format a past time as `just now`, `14 minutes ago` and so on."""
+    from babel.dates import format_timedelta
+
+    if now - at < _JUST_NOW:
+        return translate(Message("just now"))
+    return format_timedelta(at - now, threshold=1, add_direction=True, locale=_locale(_LANGUAGE.get()))
+
+
 @lru_cache(256)
 def _format_day(day: date, pattern: str, language: str) -> str:
     with use_language(language):
@@ -194,6 +205,7 @@ def load_templates(package: str) -> Environment:
         "local_end": local_end,
         "local_time": local_time,
         "recent_date": recent_date,
+        "time_ago": time_ago,
     }
     return templates
 

@@ -22,7 +22,7 @@ from urlshortener.web.translation import local_end, local_time, translate, trans
 _MAX_LENGTH = 200  # of a value
 _MAX_LENGTH_OF_PAGE = 4_000  # of all values
 _URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own
-_OLD_AND_NEW_URL = Markup('<span class="changed-url urls">{0} <s>{2}</s> {1} <span>{3}</span></span>')
+_OLD_AND_NEW_URL = Markup('<span class="changed-url urls">{} <s>{}</s> {} <span>{}</span></span>')
 _NAMES = {
     # Translators: this and the following names are the object in "changed %(field)s from ..."
     "target": Message("the target"),
@@ -40,12 +40,20 @@ _SWITCHES = {
 }
 
 
-def describe(fields: Mapping[str, tuple[Any, Any]], zone: tzinfo, max_text_length: int = _MAX_LENGTH) -> Markup:
+def describe(
+    fields: Mapping[str, tuple[Any, Any]], zone: tzinfo, max_text_length: int = _MAX_LENGTH, *, for_undo: bool = False
+) -> Markup:
     """Return what somebody did as HTML, for example `changed the title from “Shoes” to “Boots”`.
 
-    `fields` is as in LinkChange. `max_text_length` limits each value, except URLs.
+    `fields` is as in LinkChange. `max_text_length` limits each value, except URLs. With `for_undo`, the current
+    URL comes first, followed by the one that will be restored.
     """
-    parts = (_describe_field(name, before, after, zone, max_text_length) for name, (before, after) in fields.items())
+    parts = (
+        _compare_urls(name, before, after, for_undo=for_undo)
+        if name in URL_FIELDS and before and after
+        else _describe_field(name, before, after, zone, max_text_length)
+        for name, (before, after) in fields.items()
+    )
     *others, last = [translate_to_html(part) for part in parts] or [Markup()]
     # Translators: separates the changes that somebody made at the same time
     separator = translate_to_html(Message("; "))
@@ -78,14 +86,17 @@ def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_l
         return Message("set %(field)s to %(new)s", field=label, new=new)
     if not after:
         return Message("removed %(field)s %(old)s", field=label, old=old)
-    if name in URL_FIELDS:
-        return Message("changed %(field)s %(urls)s", field=label, urls=_compare_urls(before, after))
     return Message("changed %(field)s from %(old)s to %(new)s", field=label, old=old, new=new)
 
 
-def _compare_urls(before: str, after: str) -> Markup:
-    labels = (translate(label) for label in (Message("Before:"), Message("After:")))
-    return _OLD_AND_NEW_URL.format(*labels, truncate(before, _MAX_LENGTH), truncate(after, _MAX_LENGTH))
+def _compare_urls(name: str, before: str, after: str, *, for_undo: bool) -> Message:
+    before, after = truncate(before, _MAX_LENGTH), truncate(after, _MAX_LENGTH)
+    if for_undo:
+        cells = Message("Now:"), after, Message("Will be:"), before
+    else:
+        cells = Message("Before:"), before, Message("After:"), after
+    urls = _OLD_AND_NEW_URL.format(*map(translate, cells))
+    return Message("changed %(field)s %(urls)s", field=_NAMES[name], urls=urls)
 
 
 def _format(name: str, value: Any, zone: tzinfo, max_text_length: int) -> str:

@@ -6,7 +6,7 @@ from itertools import pairwise, starmap
 from typing import NamedTuple
 
 SHOWN_SECONDS = 60
-_MAX_LINKS = 5
+MAX_LINKS = 5
 
 
 class _Sample(NamedTuple):
@@ -91,9 +91,8 @@ class RecentLinks:
 
     def most_clicked(self) -> Sequence[tuple[str, int]]:
         """Return the codes of today's most clicked links with their clicks, most clicks first."""
-        return Counter(self._clicks).most_common(_MAX_LINKS)
+        return Counter(self._clicks).most_common(MAX_LINKS)
 
-    def latest(self) -> Sequence[tuple[str, int]]:
-        """Return the codes of the links that were clicked last with today's clicks, most clicks first."""
-        codes = sorted(self._clicked_at, key=lambda code: (self._clicked_at[code], self._clicks[code]))[-_MAX_LINKS:]
-        return sorted(((code, self._clicks[code]) for code in codes), key=lambda link: (-link[1], link[0]))
+    def latest(self) -> Sequence[str]:
+        """Return the codes of the links that were clicked last, oldest click first."""
+        return sorted(self._clicked_at, key=lambda code: (self._clicked_at[code], self._clicks[code]))[-MAX_LINKS:]

@@ -1,9 +1,11 @@
-"""The page "Live": how many clicks are answered, counted and waiting, and the state of each database."""
+"""The page "Live": the latest clicks, how many are waiting to be counted, and the state of each system."""
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
+from heapq import nlargest
+from operator import itemgetter
 from typing import NamedTuple
 
 from starlette.requests import Request
@@ -13,12 +15,13 @@ from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import NotFound, Unavailable
 from urlshortener.links.link import Link
+from urlshortener.links.selection import LAST_CLICK
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.chart import HEIGHT, bars, round_up
 from urlshortener.web.dashboard.link_counts import find_links
-from urlshortener.web.dashboard.live_history import SHOWN_SECONDS, LiveHistory, RecentLinks
+from urlshortener.web.dashboard.live_history import MAX_LINKS, SHOWN_SECONDS, LiveHistory, RecentLinks
 from urlshortener.web.dashboard.render import reader_zone, render
 from urlshortener.web.translation import local_time
 
@@ -54,6 +57,11 @@ class LiveCounts:
 class SystemState(NamedTuple):
     name: str
     state: str  # as in /ready
+
+
+class _ListedLinks(NamedTuple):
+    last_clicked: Sequence[tuple[Link, datetime]] = ()  # with the time of the last click, latest first
+    most_clicked: Sequence[tuple[Link, int]] = ()  # with today's clicks, most clicks first
 
 
 class LivePage:
@@ -93,15 +101,14 @@ class LivePage:
         if self._reading is None or (self._reading.done() and loop_time - self._read_at > _KEPT_SECONDS):
             self._reading, self._read_at = asyncio.ensure_future(self._read(loop_time)), loop_time
         await asyncio.shield(self._reading)
-        latest, most_clicked = self._recent_links.latest(), self._recent_links.most_clicked()
-        links = await self._find_links(principal, {code for code, _ in (*latest, *most_clicked)})
+        listed = await self._list_links(principal)
         return await render(
             "live.html",
             counts=self._counts,
             systems=self._with_names(self._explainer.states()),
             history=self._history,
-            just_clicked=[(links[code], clicks) for code, clicks in latest if code in links],
-            most_clicked=[(links[code], clicks) for code, clicks in most_clicked if code in links],
+            last_clicked=listed.last_clicked,
+            most_clicked=listed.most_clicked,
             bars=bars,
             round_up=round_up,
             height=HEIGHT,
@@ -117,15 +124,25 @@ class LivePage:
         states = {**self._explainer.states(), "links": "unavailable"}
         return await render("live.html", counts=None, history=None, systems=self._with_names(states))
 
-    async def _find_links(self, principal: Principal, codes: Collection[str]) -> Mapping[str, Link]:
-        """Return the links by code, except deleted ones. The result is empty during an outage."""
+    async def _list_links(self, principal: Principal) -> _ListedLinks:
+        """Deleted links are left out. The lists are empty during an outage."""
         if not self._counts or not self._counts.is_current:
-            return {}
+            return _ListedLinks()
+        most_clicked = dict(self._recent_links.most_clicked())
         try:
             async with asyncio.timeout(_MAX_LOOKUP_SECONDS):
-                return await find_links(self._links, principal, codes)
+                # This order is up to a minute old, so add the links that were clicked since then.
+                page = await self._links.list(principal, MAX_LINKS, sort=LAST_CLICK)
+                links = {link.code: link for link in page.links}
+                links |= await find_links(self._links, principal, {*self._recent_links.latest(), *most_clicked})
+                totals = await self._analytics.get_many(links)
         except (TimeoutError, Unavailable):
-            return {}
+            return _ListedLinks()
+        times = [(links[code], total.last_accessed_at) for code, total in totals.items() if total.last_accessed_at]
+        return _ListedLinks(
+            nlargest(MAX_LINKS, times, key=itemgetter(1)),
+            [(links[code], clicks) for code, clicks in most_clicked.items() if code in links],
+        )
 
     def _with_names(self, states: Mapping[str, str]) -> Mapping[str, SystemState]:
         return {key: SystemState(name, states[key]) for key, name in self._systems.items() if key in states}

@@ -354,9 +354,10 @@ document.addEventListener("click", (event) => {
   target.scrollIntoView();
 });
 
-// When its section is opened, the "Delete" button may be outside the viewport.
+// When a section is opened, its content may be outside the viewport or behind the "Save" button.
 document.addEventListener("toggle", ({ target }) => {
-  if (target.matches(".danger[open]")) target.scrollIntoView({ block: "nearest" });
+  const isOpenedByUser = target.open && target.firstElementChild.matches(":focus, :hover");
+  if (isOpenedByUser && target.matches(".danger, .settings > *")) target.scrollIntoView({ block: "nearest" });
 }, true);
 
 // After "Edit" in the list, htmx only scrolls to the field.
@@ -502,6 +503,10 @@ document.addEventListener("click", ({ target }) => {
   menu.querySelector("[value=disable]").hidden = isDisabled;
   menu.querySelector("[value=enable]").hidden = !isDisabled;
   for (const link of menu.querySelectorAll("a")) link.href = link.dataset.href.replace("{}", encodeURIComponent(codeOf(row)));
+});
+
+document.addEventListener("htmx:afterSwap", ({ detail }) => {
+  if (detail.requestConfig?.elt.id === "row-menu") document.querySelector(".reselect")?.remove(); // nothing was selected
 });
 
 // "Back to the list" leads to the view that was shown last, and to the row of the link.
