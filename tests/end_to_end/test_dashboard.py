@@ -69,6 +69,12 @@ def sign_in(page: Page, system: System) -> None:
     expect(page.get_by_label("Shorten a link")).to_be_focused()
 
 
+def message_about(page: Page, action: str, links: int = 1) -> Locator:
+    """Find the message that names the links of an action, such as `Disabled /cat, /dog.`"""
+    names = ", ".join([r"/[\w-]+"] * links)
+    return page.get_by_text(re.compile(rf"{action} {names}\."))
+
+
 def open_menu(page: Page, name: str) -> Locator:
     """Open a menu in the navigation, and return the navigation."""
     navigation = page.get_by_role("navigation", name="Pages")
@@ -237,14 +243,18 @@ def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: 
         expect(state).to_contain_text("ok")
 
 
-def test_the_systems_open_when_a_problem_begins_and_stay_as_the_reader_leaves_them(
+def test_the_technical_details_open_when_a_problem_begins_and_stay_as_the_reader_leaves_them(
     chromium: Browser, system: System
 ) -> None:
     has_problem = False
 
     def respond(route: Route) -> None:
         html = route.fetch().text()
-        route.fulfill(body=html.replace('id="steps"', 'id="steps" open data-problem') if has_problem else html)
+        route.fulfill(
+            body=html.replace('id="technical-details"', 'id="technical-details" open data-problem')
+            if has_problem
+            else html
+        )
 
     def is_open_after_updates() -> bool:
         for _ in range(2):
@@ -295,7 +305,7 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
             page.get_by_role("listitem").get_by_role("checkbox").nth(number).check()
         page.get_by_role("form", name="Change the selected links").get_by_label("Tag").fill("many changes")
         page.get_by_role("button", name="Add tag").click()
-        expect(page.get_by_text("Added the tag to /")).to_be_visible()
+        expect(message_about(page, "Added the tag to", links=2)).to_be_visible()
         page.get_by_role("link", name="many changes").first.click()
         listed = page.get_by_label("Links", exact=True).get_by_role("listitem")
         expect(listed).to_have_count(2)
@@ -303,7 +313,7 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
         page.get_by_label("Select all links on this page").check()
         page.get_by_role("button", name="Delete", exact=True).click()
         page.get_by_role("button", name="Undo").click()
-        expect(page.get_by_text("Restored /")).to_be_visible()
+        expect(message_about(page, "Restored", links=2)).to_be_visible()
         expect(listed).to_have_count(2)
 
 
@@ -394,7 +404,7 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         expect(page.get_by_role("heading", name="Activity of key Stolen")).to_be_visible()
         page.get_by_text("Undo", exact=True).first.click()
         _check(page)
-        page.get_by_role("link", name="Undo this and all their newer").click()
+        page.get_by_role("link", name="Undo this and all their later").click()
         for since, text in (
             ("2999-01-01T00:00", "There is nothing to undo"),
             ("2020-01-01T00:00", "This will be undone"),

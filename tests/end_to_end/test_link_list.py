@@ -10,7 +10,7 @@ from playwright.sync_api import Browser, Locator, Page, expect
 
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import WITH_KEY, System
-from tests.end_to_end.test_dashboard import LOOKS, TARGET, _check, new_page, pages_of, shorten, sign_in
+from tests.end_to_end.test_dashboard import LOOKS, TARGET, _check, message_about, new_page, pages_of, shorten, sign_in
 
 
 def open_list(page: Page, system: System, links: int) -> Any:
@@ -43,7 +43,7 @@ def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
         page.keyboard.press("Delete")
         expect(page.get_by_text(f"Deleted /{code}")).to_be_visible()
         page.keyboard.press("u")
-        expect(page.get_by_text("Restored /")).to_be_visible()
+        expect(message_about(page, "Restored")).to_be_visible()
         page.keyboard.press("/")
         page.keyboard.type(code)
         expect(rows).to_have_count(1)
@@ -73,12 +73,12 @@ def test_a_search_clears_the_selection_and_survives_escape(chromium: Browser, sy
         expect(page.get_by_label(f"Select {code}")).not_to_be_checked()
         for key in ("Escape", "j", "x", "d"):
             page.keyboard.press(key)
-        expect(page.get_by_text("Disabled /")).to_be_visible()
+        expect(message_about(page, "Disabled")).to_be_visible()
         expect(page.get_by_label("Search")).to_have_value(code)
         page.get_by_role("link", name="Select again").press("Enter")
         expect(page.get_by_label(f"Select {code}")).to_be_checked()
         page.keyboard.press("r")
-        expect(page.get_by_text("Enabled /")).to_be_visible()
+        expect(message_about(page, "Enabled")).to_be_visible()
 
 
 @pytest.mark.parametrize("uses_mouse", [False, True])
@@ -277,7 +277,7 @@ def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system:
         page.get_by_text("More actions").click()
         page.locator("#selected").get_by_label("Last day").fill("2099-01-01")
         page.locator("#selected").get_by_label("Last day").press("Enter")
-        expect(page.get_by_text("Changed the last day of /")).to_be_visible()
+        expect(message_about(page, "Changed the last day of")).to_be_visible()
 
 
 def test_going_back_from_unsaved_settings_can_be_cancelled(chromium: Browser, system: System) -> None:
@@ -372,7 +372,7 @@ def test_a_deleted_link_is_restored_by_the_button_in_its_row(
         assert page.request.delete(f"{system.shortener}/api/v1/urls/{code}", headers=WITH_KEY).ok
         page.goto(f"{pages_of(system)}/ui?state=deleted")
         page.get_by_role("button", name=f"Restore {code}").click()
-        expect(page.get_by_text("Restored /")).to_be_visible()
+        expect(message_about(page, "Restored")).to_be_visible()
 
 
 def test_a_deleted_link_is_erased(chromium: Browser, system: System) -> None:
@@ -460,7 +460,7 @@ def test_the_keyboard_returns_to_the_same_row_after_an_action(chromium: Browser,
         rows = open_list(page, system, 3)
         for key in ("Escape", *"jjjxd"):
             page.keyboard.press(key)
-        expect(page.get_by_text("Disabled /")).to_be_visible()
+        expect(message_about(page, "Disabled")).to_be_visible()
         page.keyboard.press("j")
         expect(rows.nth(2).get_by_role("link").first).to_be_focused()
         for key in ("/", "ArrowDown"):
@@ -479,10 +479,10 @@ def test_the_list_keeps_its_position_after_an_action(chromium: Browser, system: 
         top = links.evaluate(read_top)
         assert top < 0
         steps: list[tuple[Callable[[], None], Locator]] = [
-            (lambda: page.keyboard.press("d"), page.get_by_text("Disabled /")),
+            (lambda: page.keyboard.press("d"), message_about(page, "Disabled")),
             (page.get_by_role("link", name="Select again").click, page.locator(".links :checked")),
             (lambda: page.keyboard.press("Delete"), page.get_by_text(f"Deleted /{codes[12]}")),
-            (lambda: page.keyboard.press("u"), page.get_by_text("Restored /")),
+            (lambda: page.keyboard.press("u"), message_about(page, "Restored")),
         ]
         for act, result in steps:
             act()
@@ -490,7 +490,7 @@ def test_the_list_keeps_its_position_after_an_action(chromium: Browser, system: 
             assert links.evaluate(read_top) == pytest.approx(top, abs=2)
         expect(page.get_by_role("listitem").filter(has_text=codes[12])).to_be_focused()
         page.keyboard.press("x")
-        expect(page.get_by_text("Restored /")).not_to_be_in_viewport()
+        expect(message_about(page, "Restored")).not_to_be_in_viewport()
         page.keyboard.press("/")
         expect(page.get_by_label("Search")).to_be_in_viewport()
         page.get_by_role("link", name="Older links").click()
@@ -571,7 +571,7 @@ def test_undo_enables_only_the_links_that_were_just_disabled(
             page.get_by_label(f"Select {code}").check()
         page.get_by_role("button", name="Disable").click()
         page.get_by_role("button", name="Undo").click()
-        expect(page.get_by_text("Enabled /")).to_be_visible()
+        expect(message_about(page, "Enabled")).to_be_visible()
         expect(page.get_by_role("listitem").filter(has_text=stopped)).to_contain_text("disabled")
         expect(page.get_by_role("listitem").filter(has_text=working)).not_to_contain_text("disabled")
 
@@ -608,7 +608,11 @@ def test_the_menu_of_a_row_changes_only_its_link(chromium: Browser, system: Syst
         page.get_by_label(f"More actions: {other}").click()
         _check(page)
         page.keyboard.press("Escape")
-        for action, message in (("Disable", "Disabled /"), ("Enable", "Enabled /"), ("Delete", f"Deleted /{code}")):
+        for action, message in (
+            ("Disable", f"Disabled /{code}."),
+            ("Enable", f"Enabled /{code}."),
+            ("Delete", f"Deleted /{code}"),
+        ):
             page.get_by_label(f"More actions: {code}").click()
             expect(menu.get_by_role("button")).to_have_count(2)
             menu.get_by_role("button", name=action).click()

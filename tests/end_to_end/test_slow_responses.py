@@ -8,7 +8,7 @@ from playwright.sync_api import Browser, Page, Route, expect
 
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
-from tests.end_to_end.test_dashboard import new_page, pages_of, sign_in
+from tests.end_to_end.test_dashboard import message_about, new_page, pages_of, sign_in
 
 IGNORED = "Your last action was ignored"
 
@@ -102,7 +102,7 @@ def test_the_focus_stays_in_the_tag_field_so_that_keys_are_not_shortcuts(chromiu
         field.press("Enter")
         field.fill("pai")
         release(page, held)
-        expect(page.get_by_text("Added the tag to /")).to_be_visible()
+        expect(message_about(page, "Added the tag to")).to_be_visible()
         page.keyboard.type("d")
         expect(field).to_have_value("paid")
         expect(page.get_by_label(f"Select {code}")).to_be_checked()
@@ -183,7 +183,7 @@ def test_the_tag_filter_can_be_typed_while_a_change_is_sent(chromium: Browser, s
         page.get_by_role("button", name="Disable").click()
         field.fill("fri")
         release(page, held)
-        expect(page.get_by_text("Disabled /")).to_be_visible()
+        expect(message_about(page, "Disabled")).to_be_visible()
         page.keyboard.type("day")
         expect(page).to_have_url(re.compile("tag=friday"))
 
@@ -243,7 +243,7 @@ def test_links_that_are_selected_during_a_change_stay_selected(chromium: Browser
         page.get_by_label(f"Select {second}").check()
         page.get_by_label(f"Select {first}").uncheck()
         release(page, held)
-        expect(page.get_by_text("Added the tag to /")).to_be_visible()
+        expect(message_about(page, "Added the tag to")).to_be_visible()
         expect(page.get_by_label(f"Select {first}")).not_to_be_checked()
         expect(page.get_by_label(f"Select {second}")).to_be_checked()
 
@@ -257,7 +257,7 @@ def test_a_change_does_not_discard_a_pending_search(chromium: Browser, system: S
         with page.expect_request(re.compile(r"\?q=")):
             page.get_by_label("Search").fill(code)
         page.get_by_role("button", name="Disable").click()
-        expect(page.get_by_text("Disabled /")).to_be_visible()
+        expect(message_about(page, "Disabled")).to_be_visible()
         expect(page.get_by_role("link", name=other, exact=True)).to_have_count(0)
         expect(page.get_by_label("Search")).to_have_value(code)
 
@@ -338,7 +338,7 @@ def test_a_filter_waits_for_a_change_and_then_clears_the_selection(chromium: Bro
         page.get_by_label("State").select_option("disabled")
         release(page, held)
         expect(page).to_have_url(re.compile("state=disabled"))
-        expect(page.get_by_text("Disabled /")).to_be_visible()
+        expect(message_about(page, "Disabled")).to_be_visible()
         expect(page.get_by_label("State")).to_have_value("disabled")
         expect(page.get_by_label(f"Select {code}")).not_to_be_checked()
         assert [url for url in urls if "state=disabled" in url] == urls[-1:]
@@ -370,7 +370,7 @@ def test_a_finished_search_is_not_repeated_after_a_change(chromium: Browser, sys
         page.get_by_label(f"Select {code}").check()
         page.get_by_label("Tag", exact=True).fill("spring")
         page.keyboard.press("Enter")
-        expect(page.get_by_text("Added the tag to /")).to_be_visible()
+        expect(message_about(page, "Added the tag to")).to_be_visible()
         expect(page.get_by_label("Search")).to_have_value(code)
 
 
@@ -399,7 +399,7 @@ def test_a_double_click_is_one_action(chromium: Browser, system: System) -> None
         page.get_by_label(f"Select {code}").check()
         page.get_by_role("button", name="Disable").dblclick()
         release(page, held)
-        expect(page.get_by_text("Disabled /")).to_be_visible()
+        expect(message_about(page, "Disabled")).to_be_visible()
         expect(page.get_by_text(IGNORED)).to_be_hidden()
 
 
@@ -431,5 +431,5 @@ def test_undo_keeps_a_later_search(chromium: Browser, system: System) -> None:
         page.get_by_label("Search").fill(other)
         expect(page).to_have_url(re.compile(f"q={other}"))
         page.get_by_role("button", name="Undo").click()
-        expect(page.get_by_text("Restored /")).to_be_visible()
+        expect(message_about(page, "Restored")).to_be_visible()
         expect(page.get_by_label("Search")).to_have_value(other)

@@ -48,14 +48,11 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     assert follow(removed, "Activity") == url
 
     page = await browser.get(url)
-    assert (
-        "cat still in effect changed the target Before: https://example.com/ After: https://evil.example/"
-        in text_of(page)
-    )
+    assert "cat changed the target Before: https://example.com/ After: https://evil.example/" in text_of(page)
     assert "Undo this change to cat" in text_of(page)
-    assert f"bird {ANA} created the link https://example.com/" in text_of(page)
+    assert "bird created the link https://example.com/" in text_of(page)
     assert "Mine" not in page.text
-    assert "Restore dog" in (await browser.get(follow(page, r"dog \(deleted\)"))).text
+    assert "Restore dog" in (await browser.get(follow(page, "dog"))).text
     created = httpx.URL(follow(page, "Show all their links"))
     assert await found(browser, **created.params) == ["bird"]
 
@@ -339,6 +336,19 @@ async def test_the_history_of_a_link_leads_to_the_activity_which_does_not_blame_
     history = await browser.get("/ui/links/cat?tab=history")
     assert follow(history, "Show what else key ci has changed") == "/ui/activity?name=key+ci"
     assert "admin created the link Now leads to https://evil" in text_of(await browser.get("/ui/activity"))
+
+
+async def test_the_rows_have_icons_and_are_grouped_by_the_readers_days(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")  # at 10:00 UTC
+    clock.advance(hours=6)
+    for change in (Change("https://example.com/1"), Change("https://example.com/2"), Change(enabled=False)):
+        await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
+    await links.service.delete(INTRUDER, "cat")
+    browser.cookies["timezone"] = "Asia/Tokyo"
+    rows = re.findall(r'<h2>(Nov \d+)|<li class="is-(\w+)', (await browser.get("/ui/activity")).text)
+    assert [*map("".join, rows)] == ["Nov 24", "deletion", "stop", "change", "change", "Nov 23", "creation"]
 
 
 async def test_a_page_has_fewer_changes_if_they_are_long(browser: httpx.AsyncClient, links: Links) -> None:

@@ -361,6 +361,36 @@ async def test_a_restored_link_that_a_colleague_uses_is_listed_instead_of_delete
     assert await found(browser) == ["cat"]
 
 
+@pytest.mark.parametrize(("change", "is_kept"), [(Change(enabled=False), False), (Change(title="New"), True)])
+async def test_only_an_edit_by_somebody_else_keeps_a_restored_link(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, change: Change, is_kept: bool
+) -> None:
+    await create(links, clock, "cat")
+    await links.service.delete(ADMIN, "cat")
+    clock.advance(minutes=1)
+    await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
+    await links.service.update(ADMIN, "cat", change, NO_HOSTS)
+    await links.service.delete(INTRUDER, "cat")
+    await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
+    page = await preview(browser, clock())
+    assert (f"Target: {GOOD}" in text_of(page)) is is_kept
+    await confirm(browser, page)
+    assert bool(await live_links(links, "cat")) is is_kept
+
+
+async def test_an_undo_that_enables_a_link_does_not_lead_to_its_approval(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = clock()
+    await create(links, clock, "prize", by=INTRUDER)
+    await links.service.update(COLLEAGUE, "prize", Change(enabled=False), NO_HOSTS)
+    await confirm(browser, await preview(browser, since, COLLEAGUE.name))
+    for enabled in (False, True):
+        await links.service.update(ADMIN, "prize", Change(enabled=enabled), NO_HOSTS)
+    await confirm(browser, await preview(browser, since))
+    assert await found(browser, state="disabled") == ["prize"]
+
+
 async def test_typed_times_are_in_the_readers_zone(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
     await create(links, clock, "cat", by=INTRUDER)  # at 19:00 in Tokyo
     browser.cookies["timezone"] = "Asia/Tokyo"

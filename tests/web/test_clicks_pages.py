@@ -50,7 +50,7 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
         "All time": "27",
         "Last click": "Nov 23, 2026, 09:00",
     }
-    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">.*?· ([^<]*).*?<td>(\d+)', page.text)
+    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">.*?· </span>([^<]*).*?<td>(\d+)', page.text)
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
     assert (today["Clicks by people"], today["Previous period"]) == ("3", "3")

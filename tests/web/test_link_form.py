@@ -1,6 +1,7 @@
 """Campaign parameters and dates in the forms for a link."""
 
 import re
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import httpx
@@ -8,6 +9,8 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.pages import SettingsFields, follow, found, save, settings_form, shorten, text_of
+from tests.web.test_activity_page import NO_HOSTS
+from urlshortener.links.link import Change
 from urlshortener.principal import ADMIN
 
 CAMPAIGN = "utm_source=poster&utm_campaign=a+%26+b/c"
@@ -145,7 +148,7 @@ async def test_the_old_target_is_offered_right_after_it_was_replaced(browser: ht
 async def test_a_link_leads_to_the_links_of_other_channels(browser: httpx.AsyncClient) -> None:
     for code, page in (("poster", "sale"), ("flyer", "sale"), ("mail", "jobs")):
         await shorten(browser, f"https://example.com/{page}?utm_source={code}", code=code)
-    url = httpx.URL(follow(await browser.get("/ui/links/poster"), "Search for this target without its parameters"))
+    url = httpx.URL(follow(await browser.get("/ui/links/poster"), "Other links to this page, with any parameters"))
     assert {*await found(browser, **url.params)} == {"poster", "flyer"}
 
 
@@ -165,18 +168,24 @@ async def test_other_links_to_a_replaced_page_can_be_found(browser: httpx.AsyncC
     assert await found(browser, **httpx.URL(follow(saved, "Find other links to the old page")).params) == ["cat"]
 
 
-async def test_a_link_with_a_mistyped_name_can_be_replaced(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/?utm_source=radio", code="bgas", title="Radio", note="For Q1")
+async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="bgas")
+    start, end = (clock.at + timedelta(minutes=minutes) for minutes in (1, 61))
+    url = "https://example.com/?utm_source=radio"
+    change = Change(url, end, False, "Radio", "For\nQ1", ("a",), start, "https://example.org/", "merge", True)
+    old = await links.service.update(ADMIN, "bgas", change, NO_HOSTS)
     page = await browser.get(follow(await browser.get("/ui/links/bgas?tab=settings"), "Use another name…"))
-    form = dict(
-        re.findall(
-            r'<input [^>]*name="(\w+)"[^>]* value="([^"]+)"',
-            page.text.partition("card shorten")[2].partition("</form>")[0],
-        )
-    )
-    assert {"code": "bgas", "replaces": "bgas", "title": "Radio", "note": "For Q1"}.items() <= form.items()
-    assert "Type the new name." in text_of(await browser.post("/ui", data=form))  # the name is taken
-    created = await browser.post("/ui", data=form | {"code": "bags"}, follow_redirects=True)
+    assert "New name for /bgas" in text_of(page) and 'name="replaces" value="bgas"' in page.text
+    taken = text_of(await browser.post("/ui", data={"replaces": "bgas", "code": "bgas"}))
+    assert "New name for /bgas" in taken and "already leads to" in taken
+
+    created = await browser.post("/ui", data={"replaces": "bgas", "code": "bags"}, follow_redirects=True)
+    new = await links.service.get(ADMIN, "bags")
+    assert replace(new, id=old.id, code=old.code) == old
     assert "The old link /bgas still exists, and keeps its clicks. Delete /bgas" in text_of(created)
     await browser.post("/ui/links/bgas", data={"delete": "yes"})
     assert "The old link" not in (await browser.get(created.url)).text
+    clock.advance(hours=2)
+    assert "This link has expired." in text_of(await browser.post("/ui", data={"replaces": "bags", "code": "sacks"}))

@@ -60,10 +60,10 @@ async def test_selected_links_are_changed_together(
     [
         ("count=4&changed=cat1&changed=cat2&changed=cat3&changed=dog", "4 links"),
         ("count=1&changed=cat1&changed=cat2", "1 link"),
-        ("count=1&changed=Call+555+0100", "1 link"),
+        ("count=1&changed=Call_555_0100", "1 link"),
     ],
 )
-async def test_only_a_few_known_links_are_named(browser: httpx.AsyncClient, query: str, message: str) -> None:
+async def test_only_a_few_existing_links_are_named(browser: httpx.AsyncClient, query: str, message: str) -> None:
     assert f"Added the tag to {message}." in text_of(await browser.get(f"/ui?done=add_tag&{query}"))
 
 

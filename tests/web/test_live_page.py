@@ -1,5 +1,7 @@
 """The page that shows how many clicks are answered, counted and waiting."""
 
+import re
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +33,8 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     assert "counted as they arrive" in page and "including bots3" in page
     assert "Redirected 3 Waiting to be counted 0 Counted 3 Redis ok" in page
 
+    assert "data-problem" not in (await browser.get("/ui/live")).text
+
     async def fail(*_: Any) -> None:
         raise StoreUnavailable("Redis does not answer.")
 
@@ -38,6 +42,8 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     page = text_of(await browser.get("/ui/live"))
     assert "Redirected unknown Waiting to be counted unknown Counted 3 Redis ok" in page
     assert "counted as they arrive" not in page
+    assert "Latest clicks No links can be shown" in page
+    assert " open data-problem" in (await browser.get("/ui/live")).text
     assert "The counts cannot be read at the moment. These are from" in page
     monkeypatch.undo()
     page = text_of(await browser.get("/ui/live"))
@@ -72,10 +78,11 @@ async def test_the_hours_include_all_spaces(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, sessions: Sessions, clock: Clock
 ) -> None:
     await ApiKeys(sessions._database, clock).create(admin_of("team"), "a key", Role.VIEWER)
-    at = clock.at
-    await stats.record([access_event("cat", 0, at), replace(access_event("dog", 1, at), space="team")])
-    page = text_of(await browser.get("/ui/live"))
-    assert "Counted 2" in page and '<path d="M23' in (await browser.get("/ui/live")).text
+    earlier = replace(access_event("dog", 1, clock.at - timedelta(hours=3)), space="team")
+    await stats.record([access_event("cat", 0, clock.at), earlier])
+    page = await browser.get("/ui/live")
+    assert "Counted 2" in text_of(page) and "These numbers include all spaces." in page.text
+    assert re.findall(r"M(\d+)\.", page.text.partition("card today")[2].partition("</svg>")[0]) == ["20", "23"]
 
 
 async def test_the_page_names_the_links_that_were_just_clicked(
@@ -104,7 +111,7 @@ async def test_the_last_click_is_shown_even_if_it_was_before_today(
     await stats.record([access_event("cat", 0, clock.at)])
     await LinkClicks(sessions._database).save([LinkStats("cat", 1, 0, 1, clock.at)])
     clock.advance(days=2)
-    assert "/cat2 days ago Most clicked today No link has been clicked today." in text_of(await browser.get("/ui/live"))
+    assert "/cat2 days ago Most clicked today None of your links has been" in text_of(await browser.get("/ui/live"))
 
 
 def test_a_link_is_recent_for_a_minute_after_its_click() -> None:

@@ -81,7 +81,7 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
     if link.is_deleted and "deleted_at" not in fields:  # it cannot be changed, but somebody may restore it later
         is_hijacked = has_untrusted_url or URL_FIELDS & fields.keys()
         return UndoPlan(link, first, {}, fields, needs_review=True) if is_hijacked else None
-    is_in_use = "deleted_at" in fields and not link.is_deleted and _is_changed_since_restored(changes, scope)
+    is_in_use = "deleted_at" in fields and not link.is_deleted and _is_used_by_others(changes, scope)
     if is_in_use:  # deleting it again would discard the work of somebody else
         del fields["deleted_at"]
     values = {name: parse_value(name, old) for name, (old, _) in fields.items() if name != "deleted_at"}
@@ -103,19 +103,25 @@ def _is_approved(changes: Sequence[LinkChange], scope: UndoScope) -> bool:
     Before an undo, the admin may have enabled many links without looking at them. `changes` are oldest first.
     """
     later = takewhile(lambda change: change.changed_by != scope.author, reversed(changes))
-    names = [change.changed_by for change in later if "enabled" in change.fields]
-    is_enabled = next(
-        (change.fields["enabled"][1] for change in reversed(changes) if "enabled" in change.fields), False
-    )
-    return is_enabled and names[:1] == [scope.admin.name] and any(name.startswith(_UNDO_PREFIX) for name in names)
+    switches = [(change.changed_by, change.fields["enabled"][1]) for change in later if "enabled" in change.fields]
+    is_disabled_by_undo = any(name.startswith(_UNDO_PREFIX) and not enabled for name, enabled in switches)
+    return is_disabled_by_undo and switches[0] == (scope.admin.name, True)
 
 
-def _is_changed_since_restored(changes: Sequence[LinkChange], scope: UndoScope) -> bool:
-    """Whether somebody other than the author or an undo has changed a link since it was last restored."""
-    later = takewhile(lambda change: "deleted_at" not in change.fields, reversed(changes))
-    return any(
-        not (change.changed_by == scope.author or change.changed_by.startswith(_UNDO_PREFIX)) for change in later
-    )
+def _is_used_by_others(changes: Sequence[LinkChange], scope: UndoScope) -> bool:
+    """Whether somebody else has edited a link since the author restored it. `changes` are oldest first.
+
+    Enabling and disabling do not count, because they are often applied to many links at once.
+    """
+    is_used = False
+    for change in changes:
+        if change.changed_by == scope.author:
+            continue
+        if "deleted_at" in change.fields:
+            is_used = False
+        elif change.fields.keys() != {"enabled"} and not change.changed_by.startswith(_UNDO_PREFIX):
+            is_used = True
+    return is_used
 
 
 def _is_untrusted(edits: Sequence[_Edit], scope: UndoScope) -> bool:

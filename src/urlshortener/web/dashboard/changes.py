@@ -1,8 +1,7 @@
 """The pages on which people change or delete many links, and restore or erase deleted ones."""
 
 import dataclasses
-import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from typing import Any
@@ -31,8 +30,6 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
-_MAX_NAMED_LINKS = 3  # in a message
-_NAMED_CODE = re.compile(r"[\w-]{1,64}")  # the codes come from the URL, so they must not form a sentence
 
 # The actions for many links, and the message that the list shows after each.
 _ACTIONS = {
@@ -58,19 +55,15 @@ _ACTIONS = {
 }
 
 
-def message_of(query: QueryParams) -> str:
-    """Return the message that confirms the preceding change, or an empty string."""
-    action, count = query.get("done", ""), query.get("count", "")
+def message_of(action: str, count: str, codes: Collection[str]) -> str:
+    """Return the message that confirms a change, or an empty string if the action or the count is invalid.
+
+    The message names the links if `codes` has as many as were changed. Otherwise, it has their number.
+    """
     if action not in _ACTIONS or not COUNT.fullmatch(count):
         return ""
-    codes = query.getlist("toggled") or query.getlist("changed")
-    return translate(_ACTIONS[action][1], links=name_links(codes, int(count)))
-
-
-def name_links(codes: Sequence[str], count: int) -> str:
-    """Name a few links by their codes. If there are more, or `codes` are not exactly these links, give their number."""
-    can_be_named = 0 < len(codes) == count <= _MAX_NAMED_LINKS and all(map(_NAMED_CODE.fullmatch, codes))
-    return ", ".join(f"/{code}" for code in sorted(codes)) if can_be_named else count_links(count)
+    names = ", ".join(f"/{code}" for code in sorted(codes) if len(codes) == int(count))
+    return translate(_ACTIONS[action][1], links=names or count_links(int(count)))
 
 
 @dataclass(frozen=True, slots=True)

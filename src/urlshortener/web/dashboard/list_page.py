@@ -1,8 +1,9 @@
 """The list of links, with the form that creates one."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import fields
 from datetime import datetime
 from urllib.parse import parse_qsl, urlencode
 
@@ -11,14 +12,17 @@ from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
-from urlshortener.links.link import Link
+from urlshortener.link_key import is_link_key
+from urlshortener.links.link import Change, Link
+from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
+from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.csv_export import export_links
 from urlshortener.web.dashboard import HOME
-from urlshortener.web.dashboard.changes import FailedChange, Undo, message_of, name_links
+from urlshortener.web.dashboard.changes import FailedChange, Undo, message_of
 from urlshortener.web.dashboard.downloads import csv_headers
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import read_counts
@@ -55,6 +59,8 @@ from urlshortener.web.public_url import PublicUrl
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
+_COPIED_FIELDS = [field.name for field in fields(Change) if field.name not in ("target", "enabled")]
+_MAX_NAMED_LINKS = 3  # in a message
 _MAX_URL_LENGTH = 80  # in an error message
 
 
@@ -77,15 +83,15 @@ class ListPages:
     async def show_all(self, request: Request, principal: Principal) -> Response:
         """Show a form to create a link, and the links that match the filters in the URL.
 
-        The query parameter `like` has the code of a link with which to fill the form. With `replace`, the new link is
-        meant to replace that link under another name.
+        The query parameter `like` has the code of a link with which to fill the form. With `rename` instead, the
+        form only asks for another name for that link.
         """
+        if replaced := await self._find_link(request, principal, "rename"):
+            return await self._list_page(request, principal, {"replaces": replaced.code, "code": replaced.code})
         existing = await self._find_link(request, principal, "like")
         if existing is None:
             return await self._list_page(request, principal, EMPTY_FORM)
         form = similar_link_form(existing, reader_zone(request), self._now()) | {"like": existing.code}
-        if "replace" in request.query_params:
-            form |= {"code": existing.code, "replaces": existing.code, "title": existing.title or ""}
         return await self._list_page(request, principal, form)
 
     async def create(self, request: Request, principal: Principal) -> Response:
@@ -100,7 +106,10 @@ class ListPages:
         try:
             request.app.state.limits.count_new_links(request.scope, principal)
             own_hosts = self._public_url.own_hosts(request.scope)
-            link, _ = await self._links.create_or_reuse(principal, read_new_link(form), own_hosts)
+            if "replaces" in form:
+                link = await self._copy(principal, form["replaces"], form.get("code", ""), own_hosts)
+            else:
+                link, _ = await self._links.create_or_reuse(principal, read_new_link(form), own_hosts)
         except CodeTaken as error:
             return await self._list_page(request, principal, form, await self._explain_taken(principal, error))
         except InvalidRequest as error:
@@ -110,8 +119,19 @@ class ListPages:
                 raise
             return await self._list_page(request, principal, form, InvalidRequest(error.message))
         self._campaigns.add(link.target)
-        replaces = {"replaces": form["replaces"]} if form.get("replaces") else {}
+        replaces = {"replaces": form["replaces"]} if "replaces" in form else {}
         return redirect(f"{HOME}?{urlencode({'created': link.code, **replaces})}")
+
+    async def _copy(self, principal: Principal, code: str, new_code: str, own_hosts: OwnHosts) -> Link:
+        """Create a link with the same settings as an existing one. Raises InvalidRequest."""
+        old = await self._links.get(principal, code)
+        if old.expires_at and old.expires_at <= self._now():
+            raise InvalidRequest(Message("This link has expired. Change or remove its end first."))
+        settings = {name: getattr(old, name) for name in _COPIED_FIELDS}
+        link, _ = await self._links.create_or_reuse(principal, NewLink(old.target, new_code, **settings), own_hosts)
+        if not old.enabled:
+            await self._links.update(principal, link.code, Change(enabled=False), own_hosts)
+        return link
 
     async def _explain_taken(self, principal: Principal, error: CodeTaken) -> InvalidRequest:
         """Say which link has the code. If it is purged or belongs to another space, return the error unchanged."""
@@ -187,7 +207,7 @@ class ListPages:
         response = await render(
             "links.html",
             form={**dict.fromkeys(NEW_LINK_FIELDS, ""), **form},
-            errors=error_messages(error, NEW_LINK_FIELDS),
+            errors=error_messages(error, ["code"] if "replaces" in form else NEW_LINK_FIELDS),
             target=target_of(form),
             has_campaign=any(form.get(name) for name in PARAMETERS),
             parameters=PARAMETERS,
@@ -197,7 +217,7 @@ class ListPages:
             changed=[link.code for link in page.links if link.code in changed],
             created=await self._find_link(request, principal, "created"),
             replaced=await self._find_link(request, principal, "replaces"),
-            message=_deletion_message(deleted) if deleted else message_of(request.query_params),
+            message=await self._message(request, principal, deleted),
             undo=Undo("restore", deleted) if deleted else toggle,
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
@@ -217,6 +237,17 @@ class ListPages:
         if is_partial(request) and request.method == "GET":
             response.headers["HX-Replace-Url"] = view.url()
         return response
+
+    async def _message(self, request: Request, principal: Principal, deleted: Sequence[str]) -> str:
+        """Return the message that confirms the preceding change, or an empty string."""
+        query = request.query_params
+        action, count = ("delete", str(len(deleted))) if deleted else (query.get("done", ""), query.get("count", ""))
+        codes = deleted or query.getlist("toggled") or query.getlist("changed")
+        existing: Collection[str] = ()  # anybody can send a URL with other text in the place of a code
+        if 0 < len(codes) <= _MAX_NAMED_LINKS:
+            with suppress(Unavailable):
+                existing = await self._links.get_many(principal, list(filter(is_link_key, codes)))
+        return message_of(action, count, existing if len(existing) == len(codes) else ())
 
     async def _count(self, principal: Principal, view: ListView, page: LinkPage) -> int | None:
         """How many links match the filters. None without filters, and while the links cannot be counted."""
@@ -247,7 +278,3 @@ class ListPages:
         except NotFound:
             return codes
         return []
-
-
-def _deletion_message(codes: Sequence[str]) -> str:
-    return Message("Deleted %(links)s.", links=name_links(codes, len(codes)))

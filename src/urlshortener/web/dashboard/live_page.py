@@ -40,6 +40,7 @@ class LiveCounts:
     waiting: int | None
     hours: Sequence[tuple[datetime, int]]  # the start of each of the last 24 hours, and its counted clicks
     hours_of_yesterday: int  # how many of these hours are before today
+    has_other_spaces: bool
     is_current: bool = True
 
     @property
@@ -62,6 +63,7 @@ class SystemState(NamedTuple):
 class _ListedLinks(NamedTuple):
     last_clicked: Sequence[tuple[Link, datetime]] = ()  # with the time of the last click, latest first
     most_clicked: Sequence[tuple[Link, int]] = ()  # with today's clicks, most clicks first
+    is_available: bool = True
 
 
 class LivePage:
@@ -101,14 +103,12 @@ class LivePage:
         if self._reading is None or (self._reading.done() and loop_time - self._read_at > _KEPT_SECONDS):
             self._reading, self._read_at = asyncio.ensure_future(self._read(loop_time)), loop_time
         await asyncio.shield(self._reading)
-        listed = await self._list_links(principal)
         return await render(
             "live.html",
             counts=self._counts,
             systems=self._with_names(self._explainer.states()),
             history=self._history,
-            last_clicked=listed.last_clicked,
-            most_clicked=listed.most_clicked,
+            listed=await self._list_links(principal),
             bars=bars,
             round_up=round_up,
             height=HEIGHT,
@@ -125,9 +125,9 @@ class LivePage:
         return await render("live.html", counts=None, history=None, systems=self._with_names(states))
 
     async def _list_links(self, principal: Principal) -> _ListedLinks:
-        """Deleted links are left out. The lists are empty during an outage."""
+        """Deleted links are left out."""
         if not self._counts or not self._counts.is_current:
-            return _ListedLinks()
+            return _ListedLinks(is_available=False)
         most_clicked = dict(self._recent_links.most_clicked())
         try:
             async with asyncio.timeout(_MAX_LOOKUP_SECONDS):
@@ -137,7 +137,7 @@ class LivePage:
                 links |= await find_links(self._links, principal, {*self._recent_links.latest(), *most_clicked})
                 totals = await self._analytics.get_many(links)
         except (TimeoutError, Unavailable):
-            return _ListedLinks()
+            return _ListedLinks(is_available=False)
         times = [(links[code], total.last_accessed_at) for code, total in totals.items() if total.last_accessed_at]
         return _ListedLinks(
             nlargest(MAX_LINKS, times, key=itemgetter(1)),
@@ -152,6 +152,7 @@ class LivePage:
             counted, waiting = await self._explainer.count_today()
             self._recent_links.add(loop_time, await self._analytics.clicks_of_today())
             hours = await self._analytics.hourly_clicks_of_all_spaces()
+            has_other_spaces = await self._analytics.has_other_spaces()
         except Unavailable:
             self._counts = self._counts and replace(self._counts, waiting=None, is_current=False)
             self._unknown_at = loop_time
@@ -161,5 +162,5 @@ class LivePage:
             self._unknown_at = loop_time
         hours, calendar = hours[-_SHOWN_HOURS:], self._analytics.calendar
         of_yesterday = sum(start.astimezone(calendar.zone).date() < calendar.today for start, _ in hours)
-        self._counts = LiveCounts(self._now(), counted, waiting, hours, of_yesterday)
+        self._counts = LiveCounts(self._now(), counted, waiting, hours, of_yesterday, has_other_spaces)
         self._history.add(loop_time, counted, waiting or 0)

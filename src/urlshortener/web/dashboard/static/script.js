@@ -753,15 +753,15 @@ if (knownZone() !== zoneOfPage) location.reload();
 document.addEventListener("htmx:beforeRequest", (event) => {
   if (event.target.id === "live" && (!isUpdating() || event.target.querySelector("a:focus-visible, :is(a, summary):active"))) event.preventDefault();
 });
-// The steps open when a problem begins. They stay open until the reader closes them, so that one can watch it end.
-let previousSteps;
+// The technical details open when a problem begins. They stay open until the reader closes them.
+let previousDetails;
 document.addEventListener("htmx:beforeSwap", ({ target }) => {
-  if (target.id === "live") previousSteps = document.getElementById("steps");
+  if (target.id === "live") previousDetails = document.getElementById("technical-details");
 });
 document.addEventListener("htmx:afterSwap", ({ target }) => {
   if (target.id !== "live") return;
-  const steps = document.getElementById("steps");
-  steps.open = previousSteps.open || steps.open && !("problem" in previousSteps.dataset);
+  const details = document.getElementById("technical-details");
+  details.open = previousDetails.open || details.open && !("problem" in previousDetails.dataset);
   complain(""); // the service answers again
 });
 // If an update fails, the page must not go on showing that everything works.
