@@ -98,6 +98,7 @@ class ListPages:
         """Create a link. After an error, show the form again with everything that was typed.
 
         If the form has the field `fill`, create no link, but replace the form's campaign parameters with its value.
+        If it has the field `replaces`, copy the settings of the link with this code.
         """
         form = await read_form(request)
         if "fill" in form:
