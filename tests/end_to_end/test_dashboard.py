@@ -281,8 +281,18 @@ def test_choosing_a_column_updates_the_preview_of_an_import(chromium: Browser, s
         page.goto(f"{pages_of(system)}/ui/import")
         page.locator("#table").fill("url,Remark of the owner\nhttps://example.com/,For spring")
         page.locator("form:has(#table) button").first.click()
-        page.get_by_label("Remark of the owner").select_option("note")
+        column = page.get_by_label("Remark of the owner")
+        expect(column).to_be_enabled()
+        disabled: list[bool] = []
+
+        def check_while_sending(route: Route) -> None:
+            disabled.extend(each.is_disabled() for each in (column, page.get_by_role("button", name="Create 1 link")))
+            route.continue_()
+
+        page.route("**/ui/import", check_while_sending, times=1)
+        column.select_option("note")
         expect(page.get_by_label("Note, row")).to_have_value("For spring")
+        assert disabled == [True, True]  # a choice during the request would be lost
 
 
 def test_the_live_page_can_be_paused(chromium: Browser, system: System) -> None:

@@ -348,7 +348,7 @@ async def test_the_rows_have_icons_and_are_grouped_by_the_readers_days(
     await links.service.delete(INTRUDER, "cat")
     browser.cookies["timezone"] = "Asia/Tokyo"
     rows = re.findall(r'<h2>(Nov \d+)|<li class="is-(\w+)', (await browser.get("/ui/activity")).text)
-    assert [*map("".join, rows)] == ["Nov 24", "deletion", "stop", "change", "change", "Nov 23", "creation"]
+    assert [*map("".join, rows)] == ["Nov 24", "deletion", "disabling", "change", "change", "Nov 23", "creation"]
 
 
 async def test_a_page_has_fewer_changes_if_they_are_long(browser: httpx.AsyncClient, links: Links) -> None:

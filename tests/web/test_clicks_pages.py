@@ -287,7 +287,7 @@ async def test_links_and_clicks_can_be_exported_from_the_import_page(campaign: h
     urls = {name: html.unescape(url) for name, url in re.findall(r'<h3>(.*?)</h3> <a [^>]*href="(.*?)"', page.text)}
     links = await campaign.get(urls["All links"])
     assert sorted(row.partition(",")[0] for row in links.text.splitlines()[1:]) == ["cat", "dog", "fox"]
-    days = await campaign.get(urls["Clicks of the last 12 months"])
+    days = await campaign.get(urls["Clicks in the last 12 months"])
     assert sum(int(row.split(",")[1]) for row in days.text.splitlines()[1:]) == 54
 
 

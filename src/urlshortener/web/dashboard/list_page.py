@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import fields
 from datetime import datetime
 from urllib.parse import parse_qsl, urlencode
 
@@ -17,7 +16,7 @@ from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
-from urlshortener.links.validation import NewLink
+from urlshortener.links.validation import REUSE_FIELDS, NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.csv_export import export_links
@@ -59,7 +58,6 @@ from urlshortener.web.public_url import PublicUrl
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
-_COPIED_FIELDS = [field.name for field in fields(Change) if field.name not in ("target", "enabled")]
 _MAX_NAMED_LINKS = 3  # in a message
 _MAX_URL_LENGTH = 80  # in an error message
 
@@ -128,7 +126,7 @@ class ListPages:
         old = await self._links.get(principal, code)
         if old.expires_at and old.expires_at <= self._now():
             raise InvalidRequest(Message("This link has expired. Change or remove its end first."))
-        settings = {name: getattr(old, name) for name in _COPIED_FIELDS}
+        settings = {name: getattr(old, name) for name in REUSE_FIELDS}
         link, _ = await self._links.create_or_reuse(principal, NewLink(old.target, new_code, **settings), own_hosts)
         if not old.enabled:
             await self._links.update(principal, link.code, Change(enabled=False), own_hosts)

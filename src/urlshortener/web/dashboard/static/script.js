@@ -300,12 +300,6 @@ document.addEventListener("htmx:afterSettle", ({ detail }) => {
 
 // ---- forms
 
-// Arrow keys change a closed `select` at each step, so the preview of an import then waits for its button.
-let isChoosingByKeyboard = false;
-for (const name of ["keydown", "pointerdown"]) {
-  document.addEventListener(name, () => { isChoosingByKeyboard = name === "keydown"; });
-}
-
 // Larger files would be refused only after they were sent.
 document.addEventListener("change", (event) => {
   const file = event.target.files?.[0];
@@ -326,6 +320,11 @@ for (const name of ["dragover", "drop"]) {
   });
 }
 
+// Choosing a column updates the preview of an import, except by keyboard: each arrow key would send a request.
+let isChoosingByKeyboard = false;
+for (const name of ["keydown", "pointerdown"]) {
+  document.addEventListener(name, () => { isChoosingByKeyboard = name === "keydown"; });
+}
 document.addEventListener("change", ({ target }) => {
   if (target.matches("[name^=column-]") && !isChoosingByKeyboard) document.getElementById("update-preview").click();
 });
