@@ -107,6 +107,13 @@ class CodeTaken(InvalidRequest):
         self.taken = taken
 
 
+class LinkChanged(InvalidRequest):
+    """The link no longer has the version on which a change was based."""
+
+    def __init__(self) -> None:
+        super().__init__(Message("The link has changed since you loaded this page. Reload it."))
+
+
 class KeyReused(InvalidRequest):
     code = "KEY_REUSED"
 

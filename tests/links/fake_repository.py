@@ -118,7 +118,9 @@ class FakeLinkRepository:
     async def find_case_variants(self) -> Collection[str]:
         return self.case_variants
 
-    async def change(self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "") -> Link | None:
+    async def change(
+        self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "", version: int | None = None
+    ) -> Link | None:
         await self._called("change", [code])
         link = self.primary.get(code)
         if link is not None and not link.is_deleted:
@@ -127,7 +129,9 @@ class FakeLinkRepository:
         await self._answered("change")
         return link
 
-    async def delete(self, code: str, now: datetime, *, space: str = "", by: str = "") -> bool:
+    async def delete(
+        self, code: str, now: datetime, *, space: str = "", by: str = "", version: int | None = None
+    ) -> bool:
         await self._called("delete", [code])
         link = self.primary.get(code)
         is_there = link is not None and not link.is_deleted
@@ -149,7 +153,14 @@ class FakeLinkRepository:
         raise NotImplementedError
 
     async def restore(
-        self, code: str, now: datetime, change: Change = NO_CHANGE, *, space: str = "", by: str = ""
+        self,
+        code: str,
+        now: datetime,
+        change: Change = NO_CHANGE,
+        *,
+        space: str = "",
+        by: str = "",
+        version: int | None = None,
     ) -> Link | None:
         await self._called("restore", [code])
         link = self.primary.get(code)

@@ -32,6 +32,7 @@ from urlshortener.errors import (
     InvalidRequest,
     InvalidUrl,
     KeyReused,
+    LinkChanged,
     StoreUnavailable,
 )
 from urlshortener.links.bulk_change import BulkChange
@@ -379,6 +380,26 @@ async def test_concurrent_changes_each_increase_the_version(store: SqlLinkReposi
     await add(store, draft())
     await asyncio.gather(*(store.change("cat", Change(enabled=n % 2 == 0), later(n)) for n in range(10)))
     assert (await store.find_many(["cat"]))["cat"].version == 11
+
+
+async def test_only_one_of_several_changes_to_the_same_version_succeeds(store: SqlLinkRepository) -> None:
+    await add(store, draft())
+    changes = (store.change("cat", Change(title=str(n)), later(n), version=1) for n in range(10))
+    outcomes = await asyncio.gather(*changes, return_exceptions=True)
+    assert sum(isinstance(outcome, LinkChanged) for outcome in outcomes) == 9
+    assert (await store.find_many(["cat"]))["cat"] in outcomes
+
+
+async def test_a_link_is_not_deleted_or_restored_if_it_has_another_version(store: SqlLinkRepository) -> None:
+    await add(store, draft())
+    with pytest.raises(LinkChanged):
+        await store.delete("cat", later(), version=2)
+    assert await store.delete("cat", later(), version=1)
+    with pytest.raises(LinkChanged):
+        await store.restore("cat", later(2), version=1)
+    assert await store.restore("cat", later(2), version=2)
+    with pytest.raises(LinkChanged):
+        await store.restore("cat", later(3), version=2)
 
 
 async def test_a_deleted_link_can_be_restored(store: SqlLinkRepository) -> None:

@@ -50,7 +50,9 @@ def all_errors() -> list[type[errors.UrlShortenerError]]:
 
 @pytest.mark.parametrize("kind", all_errors())
 def test_every_error_has_a_status(kind: type[errors.UrlShortenerError]) -> None:
-    problem = problem_of(kind() if kind in (errors.KeyReused, errors.ExpiryInPast) else kind("words"))
+    problem = problem_of(
+        kind() if kind in (errors.KeyReused, errors.ExpiryInPast, errors.LinkChanged) else kind("words")
+    )
     expected = {
         "Unauthorized": 401,
         "CodeTaken": 409,

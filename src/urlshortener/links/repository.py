@@ -78,11 +78,19 @@ class LinkRepository(Protocol):
         """
         ...
 
-    async def change(self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "") -> Link | None:
-        """Change a link and notify every listener. Return None if the link does not exist or was deleted."""
+    async def change(
+        self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "", version: int | None = None
+    ) -> Link | None:
+        """Change a link and notify every listener. Return None if the link does not exist or was deleted.
+
+        With a `version`, this method, `delete` and `restore` change only that version of the link. If they change
+        nothing, they raise LinkChanged.
+        """
         ...
 
-    async def delete(self, code: str, now: datetime, *, space: str = "", by: str = "") -> bool:
+    async def delete(
+        self, code: str, now: datetime, *, space: str = "", by: str = "", version: int | None = None
+    ) -> bool:
         """Mark a link as deleted and notify every listener. Return False if it does not exist or is already deleted."""
         ...
 
@@ -98,7 +106,14 @@ class LinkRepository(Protocol):
         ...
 
     async def restore(
-        self, code: str, now: datetime, change: Change = NO_CHANGE, *, space: str = "", by: str = ""
+        self,
+        code: str,
+        now: datetime,
+        change: Change = NO_CHANGE,
+        *,
+        space: str = "",
+        by: str = "",
+        version: int | None = None,
     ) -> Link | None:
         """Restore a deleted link, apply a change to it in the same transaction, and notify every listener.
 

@@ -159,10 +159,13 @@ class LinkService:
         principal.require(Role.EDITOR)
         return await self._repository.count_created(key_prefix, key_prefix + _LAST_CHARACTER, space=principal.space)
 
-    async def update(self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts) -> Link:
+    async def update(
+        self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts, *, version: int | None = None
+    ) -> Link:
         """Change a link. Return its new state. `change.target` is the URL as the client sent it.
 
-        Raises NotFound, InvalidUrl, InvalidBody, InvalidParameter or ExpiryInPast.
+        Raises NotFound, InvalidUrl, InvalidBody, InvalidParameter or ExpiryInPast. With a `version`, this method,
+        `delete` and `restore` raise LinkChanged unless the link still has that version.
         """
         principal.require(Role.EDITOR)
         now = self._now()
@@ -172,16 +175,18 @@ class LinkService:
         await self._check_new_order(principal, code, change)
         link = None
         if is_link_key(code):
-            link = await self._writer.change(code, change, now, space=principal.space, by=principal.name)
+            link = await self._writer.change(
+                code, change, now, space=principal.space, by=principal.name, version=version
+            )
         if link is None:
             raise _not_found()
         return link
 
-    async def delete(self, principal: Principal, code: str) -> None:
+    async def delete(self, principal: Principal, code: str, *, version: int | None = None) -> None:
         """Delete a link. Its code is never reused. Raises NotFound."""
         principal.require(Role.EDITOR)
         is_deleted = is_link_key(code) and await self._writer.delete(
-            code, self._now(), space=principal.space, by=principal.name
+            code, self._now(), space=principal.space, by=principal.name, version=version
         )
         if not is_deleted:
             raise _not_found()
@@ -195,7 +200,9 @@ class LinkService:
         if not is_link_key(code) or not await self._writer.purge(code, self._now(), space=principal.space):
             raise _not_found()
 
-    async def restore(self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts) -> Link:
+    async def restore(
+        self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts, *, version: int | None = None
+    ) -> Link:
         """Restore a deleted link, and apply a change to it in the same transaction. The change may be NO_CHANGE.
 
         A link that is not deleted is returned unchanged. Raises the same errors as `update`.
@@ -205,7 +212,9 @@ class LinkService:
         change = self._validator.check_change(change, own_hosts, now)
         await self._check_new_order(principal, code, change)
         if is_link_key(code):
-            link = await self._writer.restore(code, now, change, space=principal.space, by=principal.name)
+            link = await self._writer.restore(
+                code, now, change, space=principal.space, by=principal.name, version=version
+            )
         if link is None:
             raise _not_found()
         return link

@@ -22,7 +22,7 @@ from urlshortener.database.schema import (
     links,
     purged_links,
 )
-from urlshortener.errors import CodeTaken, ExpiryInPast, Gone, InvalidRequest, InvalidUrl, KeyReused
+from urlshortener.errors import CodeTaken, ExpiryInPast, Gone, InvalidRequest, InvalidUrl, KeyReused, LinkChanged
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
 from urlshortener.links.bulk_change import BulkChange, TagCount
@@ -217,12 +217,16 @@ class SqlLinkRepository:
         statement = select(links.c.code).where(IS_CASE_VARIANT)
         return {row[0] for row in await self._database.read(partial(fetch_all, statement=statement))}
 
-    async def change(self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "") -> Link | None:
+    async def change(
+        self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "", version: int | None = None
+    ) -> Link | None:
         values = _values_of(change)
-        return next(iter(_safe(await self._change(code, values, now, by, _is_live_in(space)))), None)
+        return next(iter(_safe(await self._change(code, values, now, by, _is_live_in(space), version=version))), None)
 
-    async def delete(self, code: str, now: datetime, *, space: str = "", by: str = "") -> bool:
-        return bool(await self._change(code, {"deleted_at": now}, now, by, _is_live_in(space)))
+    async def delete(
+        self, code: str, now: datetime, *, space: str = "", by: str = "", version: int | None = None
+    ) -> bool:
+        return bool(await self._change(code, {"deleted_at": now}, now, by, _is_live_in(space), version=version))
 
     async def purge(self, code: str, now: datetime, *, space: str = "") -> bool:
         if not is_link_key(code):
@@ -249,16 +253,32 @@ class SqlLinkRepository:
         return [row[0] for row in await self._database.read(partial(fetch_all, statement=statement))]
 
     async def restore(
-        self, code: str, now: datetime, change: Change = NO_CHANGE, *, space: str = "", by: str = ""
+        self,
+        code: str,
+        now: datetime,
+        change: Change = NO_CHANGE,
+        *,
+        space: str = "",
+        by: str = "",
+        version: int | None = None,
     ) -> Link | None:
         values = {**_values_of(change), "deleted_at": None}
-        restored = await self._change(code, values, now, by, and_(IS_RESTORABLE, links.c.space == space))
+        restored = await self._change(
+            code, values, now, by, and_(IS_RESTORABLE, links.c.space == space), version=version
+        )
         link = next(iter(_safe(restored)), None) or (await self.find_many([code])).get(code)
         is_found = link is not None and (link.code, link.space) == (code, space) and not link.is_deleted
         return link if is_found else None
 
     async def _change(
-        self, code: str, values: dict[str, Any], now: datetime, by: str, condition: ColumnElement[bool]
+        self,
+        code: str,
+        values: dict[str, Any],
+        now: datetime,
+        by: str,
+        condition: ColumnElement[bool],
+        *,
+        version: int | None,
     ) -> list[Link]:
         """Update a link if it meets the condition. Return a list that contains the changed link, or is empty."""
         if not is_link_key(code):
@@ -267,15 +287,18 @@ class SqlLinkRepository:
         old = select(*_COLUMNS).where(links.c.code == code, condition).with_for_update()
 
         async def work(connection: AsyncConnection) -> list[Link]:
-            before = [_link(row) for row in await fetch_all(connection, old)]
+            before = [link for link in map(_link, await fetch_all(connection, old)) if version in (None, link.version)]
             after = await self._update(connection, links.c.code == code, values, now) if before else []
             await record_changes(connection, self._database, before, after, by)
             return after
 
         try:
-            return await self._database.write(work)
+            changed = await self._database.write(work)
         except RowRefused:
             raise InvalidRequest(Message("The database rejected this change.")) from None
+        if version is not None and not changed:
+            raise LinkChanged
+        return changed
 
     async def _update(
         self, connection: AsyncConnection, condition: ColumnElement[bool], values: dict[str, Any], now: datetime

@@ -75,20 +75,24 @@ class LinkWriter:
         with _counting_unknown_outcomes():
             return await self._list_deadlines.wait_for_answer(self._lists.submit(drafts))
 
-    async def change(self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "") -> Link | None:
+    async def change(
+        self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "", version: int | None = None
+    ) -> Link | None:
         async def attempt() -> Link | None:
             with self._cache.reading() as reading:
-                link = await self._store.change(code, change, now, space=space, by=by)
+                link = await self._store.change(code, change, now, space=space, by=by, version=version)
                 if link is not None:
                     self._cache.put_changed(link, reading)
             return link
 
         return await self._write(attempt, settles=False)
 
-    async def delete(self, code: str, now: datetime, *, space: str = "", by: str = "") -> bool:
+    async def delete(
+        self, code: str, now: datetime, *, space: str = "", by: str = "", version: int | None = None
+    ) -> bool:
         async def attempt() -> bool:
             # If an earlier attempt was successful, `delete` returns False, but the link has this deletion time.
-            is_deleted = await self._store.delete(code, now, space=space, by=by)
+            is_deleted = await self._store.delete(code, now, space=space, by=by, version=version)
             if is_deleted or await self._was_deleted_at(code, now, space):
                 self._cache.put_deleted(code)
                 return True
@@ -106,11 +110,18 @@ class LinkWriter:
         return await self._write(attempt, settles=True)
 
     async def restore(
-        self, code: str, now: datetime, change: Change = NO_CHANGE, *, space: str = "", by: str = ""
+        self,
+        code: str,
+        now: datetime,
+        change: Change = NO_CHANGE,
+        *,
+        space: str = "",
+        by: str = "",
+        version: int | None = None,
     ) -> Link | None:
         async def attempt() -> Link | None:
             with self._cache.reading() as reading:
-                link = await self._store.restore(code, now, change, space=space, by=by)
+                link = await self._store.restore(code, now, change, space=space, by=by, version=version)
                 if link is not None:
                     self._cache.put_changed(link, reading)
             return link
