@@ -127,6 +127,7 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
     _measure_first_views(run, f"{database}, first view", pages)
     _measure_updates(run, database, api, pages)
     _measure_changed_tags(run, database, api, pages)
+    _measure_activity_after_bulk_change(run, database, api, pages)
 
 
 def _measure_searches(run: Run, database: str, service: Service, count: int) -> None:
@@ -199,6 +200,13 @@ def _measure_changed_tags(run: Run, database: str, api: Service, pages: Service)
         for code, tags in {**new_tags, most_clicked(_LARGE_TAG): []}.items():
             client.patch(f"/api/v1/urls/{code}", json={"tags": tags}).raise_for_status()
     _measure_first_views(run, f"{database}, first view after its links have changed", pages)
+
+
+def _measure_activity_after_bulk_change(run: Run, database: str, api: Service, pages: Service) -> None:
+    with signed_in(api.urls[0]) as client:
+        change = {"filter": {"tag": "shop"}, "change": {"add_tags": ["changed"]}}
+        client.post("/api/v1/urls/changes", json=change).raise_for_status()
+    _measure(run, f"{database}, page", pages, {"activity after a change of 1,000 links": "/ui/activity"}, _FAST_MS)
 
 
 def _measure_updates(run: Run, database: str, shortener: Service, pages: Service) -> None:

@@ -113,7 +113,7 @@ def test_another_spelling_of_a_campaign_source_is_pointed_out(chromium: Browser,
     with new_page(chromium) as page:
         sign_in(page, system)
         shorten(page, "https://example.com/?utm_source=mastodon")
-        page.get_by_text("Measure a campaign (UTM)").click()
+        page.get_by_text("Campaign (UTM)").click()
         for typed, count in (("Mastodon", 1), ("mastodon", 0)):
             page.get_by_label("Campaign source").fill(typed)
             expect(page.get_by_text("Other links use “mastodon”.")).to_have_count(count)
@@ -275,9 +275,9 @@ def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system:
         open_list(page, system, 1).first.get_by_role("checkbox").check()
         page.get_by_label("Tag", exact=True).fill("not wanted")
         page.get_by_text("More actions").click()
-        page.locator("#selected").get_by_label("Last day").fill("2099-01-01")
-        page.locator("#selected").get_by_label("Last day").press("Enter")
-        expect(message_about(page, "Changed the last day of")).to_be_visible()
+        page.locator("#selected").get_by_label("Valid until").fill("2099-01-01")
+        page.locator("#selected").get_by_label("Valid until").press("Enter")
+        expect(message_about(page, "Changed the expiry date of")).to_be_visible()
 
 
 def test_going_back_from_unsaved_settings_can_be_cancelled(chromium: Browser, system: System) -> None:

@@ -192,7 +192,7 @@ async def test_restoring_can_remove_an_intruders_expired_url(browser: httpx.Asyn
     await links.service.update(INTRUDER, "cat", Change(expired_url="https://evil.example/"), NO_HOSTS)
     await links.service.delete(INTRUDER, "cat")
     page = await browser.get("/ui/activity?name=ci")
-    assert "Target after the end: https://evil.example/" in text_of(page)
+    assert "Target after expiry: https://evil.example/" in text_of(page)
     await press(browser, page, "Restore and undo that change")
     assert (await links.service.get(ADMIN, "cat")).expired_url is None
 

@@ -51,6 +51,13 @@ async def test_it_has_a_graph_and_breakdowns(
     assert figures(await browser.get(ALL_TIME))["Clicks by people"] == "4"
 
 
+async def test_months_before_the_first_click_are_left_out(browser: httpx.AsyncClient, archive: DayArchive) -> None:
+    await archive.delete(["cat", "dog"])
+    page = await browser.get(ALL_TIME)
+    days = (await browser.get(follow(page, "Clicks by day"))).text.split()
+    assert (days[1], days[-1], figures(page)["Clicks by people"]) == ("2026-11-01,0", "2026-11-23,1", "1")
+
+
 async def test_the_list_of_tags_leads_to_it(browser: httpx.AsyncClient) -> None:
     assert follow(await browser.get("/ui/tags"), "pets") == ALL_TIME
 

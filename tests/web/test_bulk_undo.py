@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from random import Random
+from typing import Any
 
 import httpx
 import pytest
@@ -299,6 +300,64 @@ async def test_a_link_that_may_still_be_hijacked_is_listed_first(
     assert "In total: 22 links." in text and f"bank Target: {EVIL}second" in text
 
 
+async def test_a_link_that_a_colleague_has_returned_to_its_earlier_target_is_not_listed(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = await create(links, clock, "cat")
+    for principal, url in ((INTRUDER, EVIL), (COLLEAGUE, GOOD)):
+        await links.service.update(principal, "cat", Change(url), NO_HOSTS)
+    assert "There is nothing to undo" in (await preview(browser, since)).text
+
+
+async def test_every_link_that_needs_a_review_can_be_found(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    codes = [f"link{number}" for number in range(60)]
+    since = await create(links, clock, *codes)
+    for principal, url in ((INTRUDER, EVIL), (COLLEAGUE, f"{EVIL}?a=b")):
+        for code in codes:
+            await links.service.update(principal, code, Change(url), NO_HOSTS)
+    result = await confirm(browser, await preview(browser, since))
+    pages = [await browser.get(follow(result, "Show what is left to undo"))]
+    while "Show older actions" in pages[-1].text:
+        pages.append(await browser.get(follow(pages[-1], "Show older actions")))
+    assert sorted(re.findall(r"(link\d+) Target", " ".join(map(text_of, pages)))) == sorted(codes)
+
+
+@pytest.mark.parametrize(("deleted_by", "is_listed"), [(INTRUDER, True), (ADMIN, False)])
+async def test_a_link_is_listed_if_the_intruder_has_deleted_it_and_it_stays_deleted(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, deleted_by: Principal, is_listed: bool
+) -> None:
+    await create(links, clock, "cat")
+    await links.service.delete(ADMIN, "cat")
+    clock.advance(minutes=1)
+    await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
+    await links.service.update(COLLEAGUE, "cat", Change(title="In use again"), NO_HOSTS)
+    await links.service.create(INTRUDER, NewLink(EVIL, "prize"), NO_HOSTS)
+    await links.service.change_many(deleted_by, ["cat", "prize"], BulkChange(delete=True), NO_HOSTS)
+    text = text_of(await confirm(browser, await preview(browser, clock())))
+    assert ("cat (deleted)" in text, "prize (deleted)" in text) == (is_listed, is_listed)
+
+
+@pytest.mark.parametrize(("conflicts", "target"), [(1, GOOD), (3, EVIL)])
+async def test_a_change_just_before_a_write_is_kept(
+    links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch, conflicts: int, target: str
+) -> None:
+    scope, undo = UndoScope(INTRUDER.name, await create(links, clock, "cat"), ADMIN), BulkUndo(links.service, clock)
+    update, titles = links.service.update, [f"Title {number}" for number in range(conflicts)]
+    await update(INTRUDER, "cat", Change(EVIL, title="Prize"), NO_HOSTS)
+
+    async def update_after_colleague(*args: Any, **kwargs: Any) -> Link:
+        if titles:
+            await update(COLLEAGUE, "cat", Change(title=titles.pop()), NO_HOSTS)
+        return await update(*args, **kwargs)
+
+    monkeypatch.setattr(links.service, "update", update_after_colleague)
+    review = await undo.apply(scope, await undo.plan_step(scope), NO_HOSTS)
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.title, link.target, bool(review)) == ("Title 0", target, target == EVIL)
+
+
 async def test_a_link_that_is_restored_in_the_meantime_still_gets_its_earlier_target(
     links: Links, clock: Clock
 ) -> None:
@@ -330,7 +389,7 @@ async def test_the_creation_of_a_deleted_link_can_be_chosen_as_the_start(
     urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
     since_deletion, since_creation = [text_of(await browser.get(html.unescape(url))) for url in urls]
     assert f"deleted the link Target: {EVIL}" in since_deletion and "kept" in since_deletion
-    assert "There is nothing to undo" in since_creation
+    assert f"prize (deleted) Target: {EVIL} This link stays deleted." in since_creation
 
 
 @pytest.mark.parametrize("disabled_by", [INTRUDER, ADMIN])
@@ -357,7 +416,7 @@ async def test_a_restored_link_that_a_colleague_uses_is_listed_instead_of_delete
     await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
     await links.service.update(COLLEAGUE, "cat", Change(expired_url=f"{GOOD}next"), NO_HOSTS)
     text = text_of(await confirm(browser, await preview(browser, clock())))
-    assert f"cat Target: {GOOD} Target after the end: {GOOD}next" in text
+    assert f"cat Target: {GOOD} Target after expiry: {GOOD}next" in text
     assert await found(browser) == ["cat"]
 
 

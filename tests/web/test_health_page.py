@@ -33,6 +33,12 @@ async def test_a_long_command_can_be_copied(browser: httpx.AsyncClient, findings
     assert f'data-copy="{command}"' in (await browser.get("/ui/health")).text
 
 
+async def test_only_long_advice_is_folded(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
+    findings += [note("clock", "wrong", "Set it."), note("backup", "none", "Make one. " * 40)]
+    text = text_of(await browser.get("/ui/health"))
+    assert "wrong Set it." in text and "none How to fix this" in text
+
+
 async def test_the_page_says_that_everything_works(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings.append(ok("links", "answers"))
     assert "Everything works." in text_of(await browser.get("/ui/health"))
@@ -41,14 +47,12 @@ async def test_the_page_says_that_everything_works(browser: httpx.AsyncClient, f
 async def test_the_page_begins_with_a_summary(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings += [ok(MISSING_CLICKS, "none"), error("clock", "wrong")]
     page = text_of(await browser.get("/ui/health"))
-    assert (
-        "1 check passed. 1 check failed. No clicks are missing. See whether clicks are waiting Needs attention" in page
-    )
+    assert "1 check failed 1 check passed No clicks are missing See whether clicks are waiting Needs attention" in page
 
 
 async def test_missing_clicks_are_not_denied(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings += [ok("links", "answers"), error(MISSING_CLICKS, "7")]
-    assert "No clicks are missing." not in text_of(await browser.get("/ui/health"))
+    assert "No clicks are missing" not in text_of(await browser.get("/ui/health"))
 
 
 async def test_the_checks_run_once_for_all_who_look_at_the_page() -> None:

@@ -109,7 +109,7 @@ async def test_one_checkbox_removes_the_start_and_the_end(browser: httpx.AsyncCl
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", starts_at="2030-01-01", starts_at_time="10:00", expires_at="2030-01-15")
     text = text_of(await browser.get("/ui/links/cat?tab=history"))
-    assert "scheduled from Jan 1, 2030" in text and "set the end to Jan 15, 2030" in text
+    assert "scheduled from Jan 1, 2030" in text and "set the expiry date to Jan 15, 2030" in text
     await save(browser, "cat", remove_dates="on", starts_at_time="")
     link = await links.service.get(ADMIN, "cat")
     assert (link.starts_at, link.expires_at) == (None, None)
@@ -178,12 +178,14 @@ async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(
     old = await links.service.update(ADMIN, "bgas", change, NO_HOSTS)
     page = await browser.get(follow(await browser.get("/ui/links/bgas?tab=settings"), "Use another name…"))
     assert "New name for /bgas" in text_of(page) and 'name="replaces" value="bgas"' in page.text
+    assert f"Target: {url}" in text_of(page)
     taken = text_of(await browser.post("/ui", data={"replaces": "bgas", "code": "bgas"}))
     assert "New name for /bgas" in taken and "already leads to" in taken
 
     created = await browser.post("/ui", data={"replaces": "bgas", "code": "bags"}, follow_redirects=True)
     new = await links.service.get(ADMIN, "bags")
-    assert replace(new, id=old.id, code=old.code) == old
+    assert replace(new, id=old.id, code=old.code, version=old.version) == old
+    assert new.version == 1, "it was never enabled"
     assert "The old link /bgas still exists, and keeps its clicks. Delete /bgas" in text_of(created)
     await browser.post("/ui/links/bgas", data={"delete": "yes"})
     assert "The old link" not in (await browser.get(created.url)).text

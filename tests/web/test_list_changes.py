@@ -43,7 +43,7 @@ def hidden_fields(page: httpx.Response) -> dict[str, str]:
         ({"action": "add_tag", "tag": "Spring"}, "tag to /cat1, /dog.", {"tag": "spring"}, {"dog", "cat1"}),
         ({"action": "remove_tag", "tag": "sale"}, "", {"tag": "sale"}, {"cat0", "cat2", "cat3", "cat4"}),
         ({"action": "disable"}, "Disabled /cat1, /dog.", {"state": "disabled"}, {"dog", "cat1"}),
-        ({"action": "set_end", "end": "2026-12-24", "zone": "UTC"}, "the last day of /cat1, /dog.", {}, None),
+        ({"action": "set_end", "end": "2026-12-24", "zone": "UTC"}, "the expiry date of /cat1, /dog.", {}, None),
         ({"action": "delete"}, "Deleted /cat1, /dog. Undo", {}, {"cat0", "cat2", "cat3", "cat4"}),
     ],
 )

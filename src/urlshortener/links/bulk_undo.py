@@ -4,13 +4,15 @@ Their new links are disabled. In other links, their earlier changes are trusted,
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import partial
 from itertools import dropwhile, takewhile
 from typing import Any, NamedTuple
 
-from urlshortener.errors import InvalidRequest, NotFound
+from urlshortener.errors import InvalidRequest, LinkChanged, NotFound
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.history import ActivityFilter, ChangeCursor, LinkChange, LinkHistory
 from urlshortener.links.link import Change, Link
@@ -27,6 +29,7 @@ _LINKS_PER_STEP = 50
 _FIRST_CHANGES = 5  # read for all links of a step together
 _HISTORY_PAGE_SIZE = 50
 _MAX_CHANGES = 300  # read per link; a step also ends after reading this many
+_MAX_ATTEMPTS = 3  # for a link that somebody changes at the same time
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +59,7 @@ class UndoStep:
     """The plans for some links. `next` is the cursor of the next step, or None after the last one."""
 
     plans: Sequence[UndoPlan]
+    cursors: Mapping[str, ChangeCursor]  # by code: where a step begins that continues after this link
     next: ChangeCursor | None
 
 
@@ -69,8 +73,7 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
     """Return the plan for a link, or None if there is nothing to undo."""
     changes = [change for change in reversed(history.changes) if change.changed_at >= scope.since]
     if history.created_by == scope.author and history.created_at >= scope.since:
-        is_harmless = link.is_deleted or not link.enabled or _is_approved(changes, scope)
-        return None if is_harmless else UndoPlan(link, link.created_at, {}, is_new=True)
+        return _plan_for_new_link(link, changes, scope)
     first = next((change.changed_at for change in changes if change.changed_by == scope.author), scope.since)
     if not _covers(history, scope.since):  # the earlier target is unknown
         is_repaired = _is_approved(changes, scope)
@@ -80,7 +83,8 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
     has_untrusted_url = any(_is_untrusted(edits[name, ""], scope) for name in URL_FIELDS if (name, "") in edits)
     if link.is_deleted and "deleted_at" not in fields:  # it cannot be changed, but somebody may restore it later
         is_hijacked = has_untrusted_url or URL_FIELDS & fields.keys()
-        return UndoPlan(link, first, {}, fields, needs_review=True) if is_hijacked else None
+        is_lost = _is_deleted_by(scope.author, changes) and _is_used_by_others(changes, scope)
+        return UndoPlan(link, first, {}, fields, needs_review=True) if is_hijacked or is_lost else None
     is_in_use = "deleted_at" in fields and not link.is_deleted and _is_used_by_others(changes, scope)
     if is_in_use:  # deleting it again would discard the work of somebody else
         del fields["deleted_at"]
@@ -90,6 +94,20 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
     needs_review = has_untrusted_url or is_in_use or bool(invalid)
     plan = UndoPlan(link, first, valid, fields, needs_review=needs_review, has_untrusted_url=has_untrusted_url)
     return plan if fields or needs_review else None
+
+
+def _plan_for_new_link(link: Link, changes: Sequence[LinkChange], scope: UndoScope) -> UndoPlan | None:
+    if not link.enabled or _is_approved(changes, scope):
+        return None
+    if not link.is_deleted:
+        return UndoPlan(link, link.created_at, {}, is_new=True)
+    # It cannot be disabled, and somebody may restore it together with the other links that the author has deleted.
+    return UndoPlan(link, link.created_at, {}, needs_review=True) if _is_deleted_by(scope.author, changes) else None
+
+
+def _is_deleted_by(name: str, changes: Sequence[LinkChange]) -> bool:
+    """Whether this principal has deleted a link that is still deleted. Nothing can change it after its deletion."""
+    return bool(changes) and changes[-1].changed_by == name
 
 
 def _covers(history: LinkHistory, since: datetime) -> bool:
@@ -127,13 +145,14 @@ def _is_used_by_others(changes: Sequence[LinkChange], scope: UndoScope) -> bool:
 def _is_untrusted(edits: Sequence[_Edit], scope: UndoScope) -> bool:
     """Whether the URL that the undo leaves was introduced by the author, or set by another account after the author.
 
-    The intruder may control that account too. A URL that the admin has set is always trusted.
+    The intruder may control that account too. A URL that the admin has set is always trusted, and so is the
+    one that the link had before the scope.
     """
     kept = _without_reverted(edits, scope, is_url=True)
     final = _last_by_others(kept, scope.author)
     introduced = {edit.new for edit in edits if edit.by == scope.author} - {edits[0].old}
     is_later = final in dropwhile(lambda edit: edit.by != scope.author, kept)
-    return final.by != scope.admin.name and (is_later or final.new in introduced)
+    return final.by != scope.admin.name and final.new != edits[0].old and (is_later or final.new in introduced)
 
 
 def _last_by_others(edits: Sequence[_Edit], author: str) -> _Edit:
@@ -209,15 +228,15 @@ class BulkUndo:
         codes = [entry.code for entry in entries[:_LINKS_PER_STEP]]
         links = await self._links.get_many(scope.admin, codes)
         histories = await self._links.histories(scope.admin, codes, _FIRST_CHANGES)
-        plans, read = list[UndoPlan](), 0
+        plans, cursors, read = list[UndoPlan](), {entry.code: entry.cursor for entry in entries}, 0
         for position, entry in enumerate(entries):
             if position == _LINKS_PER_STEP or read >= _MAX_CHANGES:
-                return UndoStep(plans, entries[position - 1].cursor)
+                return UndoStep(plans, cursors, entries[position - 1].cursor)
             if entry.code in links and entry.code in histories:  # otherwise, it has just been purged
                 history = await self._with_earlier_changes(scope, entry.code, histories[entry.code])
                 read += len(history.changes)
                 plans += filter(None, [plan_undo(links[entry.code], history, scope, self._now())])
-        return UndoStep(plans, None)
+        return UndoStep(plans, cursors, None)
 
     async def _with_earlier_changes(self, scope: UndoScope, code: str, history: LinkHistory) -> LinkHistory:
         """Add earlier pages to a history, until it covers the start of the scope."""
@@ -234,52 +253,61 @@ class BulkUndo:
         admin = replace(scope.admin, name=_UNDO_PREFIX + scope.admin.name)
         if new := [plan.link.code for plan in step.plans if plan.is_new]:
             await self._links.change_many(admin, new, BulkChange(enabled=False), own_hosts)
-        review = []
-        for earlier_plan in (plan for plan in step.plans if not plan.is_new):
-            plan = await self._current_plan(scope, earlier_plan)
-            if plan and not await self._apply(admin, plan, own_hosts):
-                review.append(plan)
-        return review
+        outcomes = [await self._undo_link(scope, admin, plan, own_hosts) for plan in step.plans if not plan.is_new]
+        return list(filter(None, outcomes))
 
-    async def _current_plan(self, scope: UndoScope, plan: UndoPlan) -> UndoPlan | None:
-        """Plan again if the link has changed during the step, for example because somebody has repaired it."""
-        code = plan.link.code
+    async def _undo_link(
+        self, scope: UndoScope, admin: Principal, plan: UndoPlan, own_hosts: OwnHosts
+    ) -> UndoPlan | None:
+        """Apply a plan, and plan again if the link has changed. Return the last plan if the link needs a review."""
+        for _ in range(_MAX_ATTEMPTS):
+            with suppress(LinkChanged, NotFound):
+                return None if await self._apply(admin, plan, own_hosts) else plan
+            if (current := await self._plan_again(scope, plan.link.code)) is None:
+                return None
+            plan = current
+        return replace(plan, has_untrusted_url=True)  # somebody is still changing the link
+
+    async def _plan_again(self, scope: UndoScope, code: str) -> UndoPlan | None:
         link = (await self._links.get_many(scope.admin, [code])).get(code)
-        if link is None or link.version == plan.link.version:
-            return plan
-        history = await self._links.history(scope.admin, code, _HISTORY_PAGE_SIZE)
+        history = (await self._links.histories(scope.admin, [code], _FIRST_CHANGES)).get(code)
+        if link is None or history is None:  # it has just been purged
+            return None
         return plan_undo(link, await self._with_earlier_changes(scope, code, history), scope, self._now())
 
     async def _apply(self, admin: Principal, plan: UndoPlan, own_hosts: OwnHosts) -> bool:
+        """Return whether the link was fully restored. Raises LinkChanged or NotFound."""
         link = plan.link
-        try:
-            if link.is_deleted:
-                if plan.needs_review:  # for example, it would be restored without its expiry date
-                    return False
-                link = await self._links.restore(admin, link.code, Change(**plan.values), own_hosts)
-            # `restore` changes nothing if somebody else has just restored the link.
-            values = {name: value for name, value in plan.values.items() if value != getattr(link, name)}
-            is_complete = await self._update(admin, link.code, values, own_hosts)
-            if "deleted_at" in plan.fields and not plan.link.is_deleted:
-                await self._links.delete(admin, link.code)
-        except InvalidRequest:
-            return False
-        return is_complete and not plan.needs_review
+        if link.is_deleted:
+            if plan.needs_review:  # for example, it would be restored without its expiry date
+                return False
+            restore = self._links.restore(admin, link.code, Change(**plan.values), own_hosts, version=link.version)
+            return await _unless_refused(restore) is not None
+        values = {name: value for name, value in plan.values.items() if value != getattr(link, name)}
+        link = await self._update(admin, link, values, own_hosts)
+        if "deleted_at" in plan.fields:
+            await self._links.delete(admin, link.code, version=link.version)
+        return not plan.needs_review and all(getattr(link, name) == value for name, value in values.items())
 
-    async def _update(self, admin: Principal, code: str, values: Mapping[str, Any], own_hosts: OwnHosts) -> bool:
-        """Set as many of the values as possible. Return whether all were accepted."""
-        if not values or await self._try_update(admin, code, values, own_hosts):
-            return True
-        refused = {name for name in values if not await self._try_update(admin, code, {name: values[name]}, own_hosts)}
-        if refused & URL_FIELDS:
-            await self._links.update(admin, code, Change(enabled=False), own_hosts)
-        return not refused
+    async def _update(self, admin: Principal, link: Link, values: Mapping[str, Any], own_hosts: OwnHosts) -> Link:
+        """Set as many of the values as possible, and return the changed link. Disable it if a URL is refused."""
+        if not values:
+            return link
+        update = partial(self._links.update, admin, link.code, own_hosts=own_hosts)
+        if changed := await _unless_refused(update(Change(**values), version=link.version)):
+            return changed
+        for name, value in values.items():
+            link = await _unless_refused(update(Change(**{name: value}), version=link.version)) or link
+        if any(getattr(link, name) != values[name] for name in URL_FIELDS & values.keys()):
+            return await update(Change(enabled=False), version=link.version)
+        return link
 
-    async def _try_update(self, admin: Principal, code: str, values: Mapping[str, Any], own_hosts: OwnHosts) -> bool:
-        try:
-            await self._links.update(admin, code, Change(**values), own_hosts)
-        except NotFound:
-            raise
-        except InvalidRequest:
-            return False
-        return True
+
+async def _unless_refused(write: Awaitable[Link]) -> Link | None:
+    """Return the changed link, or None if a value is not allowed."""
+    try:
+        return await write
+    except (LinkChanged, NotFound):
+        raise
+    except InvalidRequest:
+        return None

@@ -122,6 +122,7 @@ class Draft:
     expired_url: str | None = None
     forward_query: str = IF_NONE
     forward_path: bool = False
+    enabled: bool = True
 
     @property
     def has_expired(self) -> bool:

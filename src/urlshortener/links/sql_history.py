@@ -1,6 +1,7 @@
 """SQL statements that store and read the history of links."""
 
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from itertools import groupby
 from typing import Any
 
@@ -86,11 +87,14 @@ async def read_activity(
     )
     # The index of creators has all links. Otherwise, deleted links are in an index of their own.
     states = [IS_NOT_DELETED, IS_RESTORABLE] if selection.name is None else [_IS_NOT_PURGED]
-    entries = []
+    entries: list[ActivityEntry] = []
     for statement in (changes, *map(creations.where, states)):
         selected = _select_entries(statement, selection, before).where(without_index(links.c.space == space))
         entries += [ActivityEntry(row.code, _change_of(row)) for row in await connection.execute(selected.limit(limit))]
-    return sorted(entries, key=lambda entry: entry.cursor, reverse=True)[:limit]
+        entries = sorted(entries, key=lambda entry: entry.cursor, reverse=True)[:limit]
+        if len(entries) == limit:  # the remaining statements need not read older entries
+            selection = replace(selection, since=entries[-1].change.changed_at)
+    return entries
 
 
 def _select_entries(

@@ -51,6 +51,7 @@ class NewLink:
     forward_path: bool | None = None
     idempotency_key: str | None = None
     reuse: bool | None = None  # only `create_or_reuse` considers this
+    enabled: bool | None = None  # only the copy of a disabled link is created disabled
 
 
 class LinkValidator:
@@ -81,6 +82,7 @@ class LinkValidator:
             "expired_url": self._check_expired_url(new.expired_url, own_hosts),
             "forward_query": new.forward_query and _check_forward_query(new.forward_query),
             "forward_path": new.forward_path,
+            "enabled": new.enabled,
         }
         check_order(options["starts_at"], expires_at)
         sent = {name: value for name, value in options.items() if value is not None}

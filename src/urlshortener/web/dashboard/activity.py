@@ -3,9 +3,8 @@
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, tzinfo
+from datetime import UTC, datetime
 from functools import partial
-from itertools import groupby
 from urllib.parse import urlencode
 
 from starlette.requests import Request
@@ -13,22 +12,21 @@ from starlette.responses import Response
 
 from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKey, ApiKeys
 from urlshortener.accounts.people import People, Person
-from urlshortener.errors import InvalidRequest
+from urlshortener.errors import LinkChanged
 from urlshortener.link_key import is_link_key
-from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor
+from urlshortener.links.history import ActivityFilter, ChangeCursor
 from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import find_earlier_urls, plan_reversal
 from urlshortener.links.service import LinkService
-from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
-from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe, find_change
+from urlshortener.web.dashboard.activity_rows import ActivityRows, read_rows
+from urlshortener.web.dashboard.change_descriptions import describe, find_change
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
-_ENTRIES_ON_A_PAGE = 20
 _SEARCHED_CHANGES = 30  # of each link, to find out who has set a URL
 _MAX_NAME_LENGTH = 320
 _MAX_SUGGESTED_NAMES = 100
@@ -66,41 +64,44 @@ class ActivityPage:
         self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show the latest activity of everybody, or of the person or key in the query parameter `name`."""
+        """Show the latest activity of everybody, or of the person or key in the query parameter `name`.
+
+        With the query parameter `each`, similar entries are not combined.
+        """
         people, keys = await self._people.list(principal), await self._keys.list(principal)
         before = parse_change_cursor(request.query_params.get("before", ""))
-        name, found = await self._find(principal, read_name(request), before)
-        count = count_that_fit((entry.code, entry.change.changed_by, entry.change.fields) for entry in found)
-        entries = found[: min(count, _ENTRIES_ON_A_PAGE)]
-        codes = {entry.code for entry in entries}
+        name, page = await self._find(request, principal, before)
+        single_codes = {row.entries[0].code for row in page.rows if not row.action}
         return await render(
             "activity.html",
             name=name,
             names=[*(person.email for person in people), *(key.principal_name for key in keys)][:_MAX_SUGGESTED_NAMES],
             page_url=_page_url(request),
             credentials=Credentials.of(name, people, keys, self._now()),
-            entries=entries,
-            by_day=_by_day(entries, reader_zone(request)),
-            links=await self._links.get_many(principal, codes),
-            histories=await self._links.histories(principal, codes, _SEARCHED_CHANGES),
+            page=page,
+            links=await self._links.get_many(principal, {code for row in page.rows for code in row.named_codes}),
+            histories=await self._links.histories(principal, single_codes, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
             is_key=name.startswith(KEY_NAME_PREFIX),
             is_first_page=before is None,
-            next_cursor=format_change_cursor(entries[-1].cursor) if len(found) > len(entries) else None,
+            shows_each="each" in request.query_params,
+            url_of_page=_url_of_page,
             describe=describe,
             zone=reader_zone(request),
         )
 
     async def _find(
-        self, principal: Principal, typed: str, before: ChangeCursor | None
-    ) -> tuple[str, Sequence[ActivityEntry]]:
-        """Return the full name and its entries. The name of a key may be typed without its prefix."""
+        self, request: Request, principal: Principal, before: ChangeCursor | None
+    ) -> tuple[str, ActivityRows]:
+        """Return the full name and its rows. The name of a key may be typed without its prefix."""
+        typed, combines = read_name(request), "each" not in request.query_params
         for name in (typed, KEY_NAME_PREFIX + typed) if typed else ("",):
-            selection = ActivityFilter(name or None)
-            if found := await self._links.activity(principal, selection, _ENTRIES_ON_A_PAGE + 1, before):
-                return name, found
-        return typed, []
+            read = partial(self._links.activity, principal, ActivityFilter(name or None))
+            page = await read_rows(read, before, reader_zone(request), combines=combines)
+            if page.rows:
+                return name, page
+        return typed, page
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Restore or disable a link, or undo a change, and show the same page again."""
@@ -117,12 +118,12 @@ class ActivityPage:
         """Restore the version of a link that the page has shown. With `author`, also undo their changes of its URLs."""
         link = (await self._links.get_many(principal, [form["restore"]])).get(form["restore"])
         if link is None or str(link.version) != form.get("version"):
-            raise InvalidRequest(Message("The link has changed since you loaded this page. Reload it."))
+            raise LinkChanged
         urls = None
         if "author" in form:
             history = await self._links.history(principal, link.code, _SEARCHED_CHANGES)
             urls = find_earlier_urls(link, history, form["author"])
-        await self._links.restore(principal, link.code, Change(**(urls or {})), own_hosts)
+        await self._links.restore(principal, link.code, Change(**(urls or {})), own_hosts, version=link.version)
 
     async def _undo(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
         link = await self._links.get(principal, form.get("undo", ""))
@@ -130,12 +131,7 @@ class ActivityPage:
             history = await self._links.history(principal, link.code, _SEARCHED_CHANGES)
             reversal = plan_reversal(change, link, history, self._now())
             if reversal.is_possible:
-                await self._links.update(principal, link.code, reversal.change, own_hosts)
-
-
-def _by_day(entries: Sequence[ActivityEntry], zone: tzinfo) -> Sequence[tuple[date, Sequence[ActivityEntry]]]:
-    days = groupby(entries, lambda entry: entry.change.changed_at.astimezone(zone).date())
-    return [(day, list(of_day)) for day, of_day in days]
+                await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
 
 
 def read_name(request: Request) -> str:
@@ -144,10 +140,13 @@ def read_name(request: Request) -> str:
 
 
 def _page_url(request: Request) -> str:
-    query = {"name": read_name(request)}
-    if cursor := parse_change_cursor(request.query_params.get("before", "")):
-        query["before"] = format_change_cursor(cursor)
-    return f"{ACTIVITY}?{urlencode(query)}"
+    before = parse_change_cursor(request.query_params.get("before", ""))
+    return _url_of_page(read_name(request), before, shows_each="each" in request.query_params)
+
+
+def _url_of_page(name: str, before: ChangeCursor | None, *, shows_each: bool) -> str:
+    query = {"name": name, "before": before and format_change_cursor(before), "each": "1" if shows_each else ""}
+    return f"{ACTIVITY}?{urlencode({parameter: value for parameter, value in query.items() if value})}"
 
 
 def format_change_cursor(cursor: ChangeCursor) -> str:

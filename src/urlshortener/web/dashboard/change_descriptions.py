@@ -29,9 +29,9 @@ _NAMES = {
     "title": Message("the title"),
     "note": Message("the note"),
     "tags": Message("the tags"),
-    "starts_at": Message("the start"),
-    "expires_at": Message("the end"),
-    "expired_url": Message("the target after the end"),
+    "starts_at": Message("the start date"),
+    "expires_at": Message("the expiry date"),
+    "expired_url": Message("the target after expiry"),
     "forward_query": Message("the forwarding of tracking parameters"),
 }
 _SWITCHES = {

@@ -37,15 +37,21 @@ _ACTIONS = {
     "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed the tag from %(links)s.")),
     "rename_tag": (Message("Rename the tag “%(old_tag)s” to “%(tag)s”"), Message("Renamed the tag of %(links)s.")),
     "delete_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Deleted the tag of %(links)s.")),
-    "set_end": (Message("Set the last day of %(links)s to %(end)s"), Message("Changed the last day of %(links)s.")),
-    "remove_end": (Message("Remove the last day from %(links)s"), Message("Removed the last day from %(links)s.")),
+    "set_end": (
+        Message("Set the expiry date of %(links)s to %(end)s"),
+        Message("Changed the expiry date of %(links)s."),
+    ),
+    "remove_end": (
+        Message("Remove the expiry date from %(links)s"),
+        Message("Removed the expiry date from %(links)s."),
+    ),
     "set_expired_url": (
-        Message("Set the target after the end of %(links)s to %(expired_url)s"),
-        Message("Changed the target after the end of %(links)s."),
+        Message("Set the target after expiry of %(links)s to %(expired_url)s"),
+        Message("Changed the target after expiry of %(links)s."),
     ),
     "remove_expired_url": (
-        Message("Remove the target after the end of %(links)s"),
-        Message("Removed the target after the end of %(links)s."),
+        Message("Remove the target after expiry of %(links)s"),
+        Message("Removed the target after expiry of %(links)s."),
     ),
     "enable": (Message("Enable %(links)s"), Message("Enabled %(links)s.")),
     "disable": (Message("Disable %(links)s"), Message("Disabled %(links)s.")),

@@ -5,6 +5,7 @@ Days begin at midnight in the time zone of the service, so that all numbers on t
 
 import asyncio
 import dataclasses
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -234,6 +235,8 @@ class ClicksReader:
             self._read_all_time(subject),
             self._top_links(view, subject, period),
         )
+        if _reads_months(view, subject) and view.value is None:  # a filtered series has no merged months
+            series, period = _from_first_month_with_clicks(series, period, self._calendar.zone)
         first_day = self._first_day_of_graph(view, subject)
         is_shortened = period.start < first_day
         has_only_months = (
@@ -344,6 +347,14 @@ async def time_limit(seconds: float) -> AsyncIterator[None]:
 def _reads_months(view: View, subject: str | LinkGroup) -> bool:
     """Whether the graph includes merged months. The graph of a link uses 15-minute buckets instead."""
     return view.all_time_start is not None and isinstance(subject, LinkGroup)
+
+
+def _from_first_month_with_clicks(series: Series, period: Period, zone: tzinfo) -> tuple[Series, Period]:
+    """Leave out the months before the first click. If the rest has no merged months, the graph can show days."""
+    days = [at.astimezone(zone).date() for at, _ in series.buckets]
+    first_click = next((day for day, (_, count) in zip(days, series.buckets, strict=True) if count), period.start)
+    start = max(period.start, first_click.replace(day=1))
+    return Series(series.buckets[bisect_left(days, start) :]), Period(start, period.end)
 
 
 def _month_before(month: Period, *, has_ended: bool) -> Period:

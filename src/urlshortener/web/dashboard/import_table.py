@@ -39,7 +39,7 @@ COLUMNS = {
     "note": Message("Note"),
     "starts_at": Message("Start"),
     "expires_at": Message("End"),
-    "expired_url": Message("Target after the end"),
+    "expired_url": Message("Target after expiry"),
     "forward_query": Message("Tracking parameters"),
     "forward_path": Message("Subpages"),
     "enabled": Message("Enabled"),
@@ -50,8 +50,8 @@ CHOICES = {**COLUMNS, **{name: label for name, (label, _) in PARAMETERS.items()}
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
 _AMBIGUOUS_NAMES = {"source": "utm_source", "channel": "utm_source", "medium": "utm_medium", "campaign": "utm_campaign"}
 _DATE_NAMES = {
-    **dict.fromkeys(("start", "startdate", "firstday"), "starts_at"),
-    **dict.fromkeys(("end", "enddate", "lastday", "lastdayexpiry"), "expires_at"),
+    **dict.fromkeys(("start", "startdate", "firstday", "validfrom"), "starts_at"),
+    **dict.fromkeys(("end", "enddate", "lastday", "expirydate", "validuntil"), "expires_at"),
 }
 _LIKELY_CODE = re.compile("[a-z0-9_-]*")  # a column "Name" with other cells may contain names of people
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this

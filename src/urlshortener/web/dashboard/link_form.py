@@ -29,8 +29,8 @@ _LABELS = {
     "title": Message("The title"),
     "note": Message("The note"),
     "tags": Message("The tags"),
-    "starts_at": Message("The start"),
-    "expires_at": Message("The end"),
+    "starts_at": Message("The start date"),
+    "expires_at": Message("The expiry date"),
 }
 _TAG_CHECKBOXES = {"campaign_tag": "utm_campaign", "source_tag": "utm_source"}  # each turns a parameter into a tag
 
@@ -172,7 +172,7 @@ def error_message(error: InvalidRequest) -> str:
     field = error.field or ""
     text = translate(error.message, field=_LABELS.get(field, field))
     name, _, rest = text.partition(" ")
-    return f"{_LABELS[name]} {rest.replace('expires_at', 'the end')}" if name in _LABELS else text
+    return f"{_LABELS[name]} {rest.replace('expires_at', 'the expiry date')}" if name in _LABELS else text
 
 
 def read_end(text: str, zone: tzinfo) -> datetime:

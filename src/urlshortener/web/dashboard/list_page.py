@@ -11,8 +11,8 @@ from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
-from urlshortener.link_key import is_link_key
-from urlshortener.links.link import Change, Link
+from urlshortener.link_key import domain_of, is_link_key
+from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
@@ -84,9 +84,9 @@ class ListPages:
         The query parameter `like` has the code of a link with which to fill the form. With `rename` instead, the
         form only asks for another name for that link.
         """
-        if replaced := await self._find_link(request, principal, "rename"):
+        if replaced := await self._find_link(principal, request.query_params.get("rename")):
             return await self._list_page(request, principal, {"replaces": replaced.code, "code": replaced.code})
-        existing = await self._find_link(request, principal, "like")
+        existing = await self._find_link(principal, request.query_params.get("like"))
         if existing is None:
             return await self._list_page(request, principal, EMPTY_FORM)
         form = similar_link_form(existing, reader_zone(request), self._now()) | {"like": existing.code}
@@ -125,12 +125,11 @@ class ListPages:
         """Create a link with the same settings as an existing one. Raises InvalidRequest."""
         old = await self._links.get(principal, code)
         if old.expires_at and old.expires_at <= self._now():
-            raise InvalidRequest(Message("This link has expired. Change or remove its end first."))
-        settings = {name: getattr(old, name) for name in REUSE_FIELDS}
-        link, _ = await self._links.create_or_reuse(principal, NewLink(old.target, new_code, **settings), own_hosts)
-        if not old.enabled:
-            await self._links.update(principal, link.code, Change(enabled=False), own_hosts)
-        return link
+            raise InvalidRequest(Message("This link has expired. Change or remove its expiry date first."))
+        if domain_of(old.code):
+            raise InvalidRequest(Message("New links can only be created on the default domain."))
+        settings = {name: getattr(old, name) for name in (*REUSE_FIELDS, "enabled")}
+        return await self._links.create(principal, NewLink(old.target, new_code, **settings), own_hosts)
 
     async def _explain_taken(self, principal: Principal, error: CodeTaken) -> InvalidRequest:
         """Say which link has the code. If it is purged or belongs to another space, return the error unchanged."""
@@ -214,8 +213,8 @@ class ListPages:
             failed=failed,
             selected=failed.codes or request.query_params.getlist("selected"),
             changed=[link.code for link in page.links if link.code in changed],
-            created=await self._find_link(request, principal, "created"),
-            replaced=await self._find_link(request, principal, "replaces"),
+            created=await self._find_link(principal, request.query_params.get("created")),
+            replaced=await self._find_link(principal, form.get("replaces") or request.query_params.get("replaces")),
             message=await self._message(request, principal, deleted),
             undo=Undo("restore", deleted) if deleted else toggle,
             can_restore=request.query_params.get("done") == "delete",
@@ -259,8 +258,7 @@ class ListPages:
         except Unavailable:
             return None
 
-    async def _find_link(self, request: Request, principal: Principal, parameter: str) -> Link | None:
-        code = request.query_params.get(parameter)
+    async def _find_link(self, principal: Principal, code: str | None) -> Link | None:
         if code is None:
             return None
         try:

@@ -80,7 +80,7 @@ class UndoPage:
         self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show what would be undone. After the last step, show the result."""
+        """Show what would be undone, in pages. After the last step, show the result."""
         scope = _read_scope(request, principal)
         people, keys = await self._people.list(principal), await self._keys.list(principal)
         credentials = Credentials.of(scope.author, people, keys, self._now())
@@ -88,9 +88,17 @@ class UndoPage:
             done = _Progress.read(request.query_params.multi_items())
             links = await self._links.get_many(principal, done.review)
             return await render(
-                "undo_result.html", name=scope.author, credentials=credentials, done=done, links=links.values()
+                "undo_result.html",
+                name=scope.author,
+                credentials=credentials,
+                done=done,
+                links=links.values(),
+                preview_url=_url(scope),
             )
-        step = await self._undo.plan_step(scope)
+        cursor = parse_change_cursor(request.query_params.get("before", ""))
+        step = await self._undo.plan_step(scope, cursor)
+        shown = step.plans[: min(_count_that_fit(step, scope), _MAX_SHOWN_PLANS)]
+        older = step.cursors[shown[-1].link.code] if len(shown) < len(step.plans) else step.next
         before = ChangeCursor(scope.since, "", 0)
         last_kept = await self._links.activity(principal, ActivityFilter(scope.author), 1, before)
         return await render(
@@ -102,9 +110,9 @@ class UndoPage:
             step=step,
             last_kept=last_kept,
             kept_links=await self._links.get_many(principal, [entry.code for entry in last_kept]),
-            max_shown=min(
-                count_that_fit((plan.link.code, scope.author, plan.fields) for plan in step.plans), _MAX_SHOWN_PLANS
-            ),
+            shown=shown,
+            is_first_page=cursor is None,
+            older_url=older and f"{_url(scope)}&{urlencode({'before': format_change_cursor(older)})}",
             describe=describe,
             zone=reader_zone(request),
         )
@@ -119,6 +127,10 @@ class UndoPage:
         response = await render("undo_progress.html", action=_url(scope), progress=progress)
         response.headers["HX-Push-Url"] = "false"
         return response
+
+
+def _count_that_fit(step: UndoStep, scope: UndoScope) -> int:
+    return count_that_fit((plan.link.code, scope.author, plan.fields) for plan in step.plans)
 
 
 def _read_scope(request: Request, principal: Principal) -> UndoScope:

@@ -1,0 +1,104 @@
+"""Combines the entries of the page "Activity" into rows, so that an import or a bulk change does not fill the page."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, replace
+from datetime import date, tzinfo
+from itertools import groupby
+
+from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkChange
+from urlshortener.messages import Message
+from urlshortener.web.dashboard.change_descriptions import count_that_fit
+
+_ROWS_ON_A_PAGE = 20
+_NAMED_LINKS = 3  # in a combined row; entries are only combined if there are more links than this
+_MAX_ENTRIES = 500  # on a page; reading more would make it slow
+
+_CREATED = Message("created these links")
+# Changes of a URL are never combined, because each of them may be a hijack.
+_ACTIONS = {
+    ("enabled", False): Message("disabled these links"),
+    ("enabled", True): Message("enabled these links"),
+    ("deleted_at", True): Message("deleted these links"),
+    ("deleted_at", False): Message("restored these links"),
+    ("expires_at", True): Message("set the expiry date of these links"),
+    ("expires_at", False): Message("removed the expiry date of these links"),
+    **dict.fromkeys([("tags", True), ("tags", False)], Message("changed the tags of these links")),
+}
+
+ReadEntries = Callable[[int, ChangeCursor | None], Awaitable[Sequence[ActivityEntry]]]
+"""Returns up to this many entries before a cursor, newest first."""
+
+
+@dataclass(frozen=True, slots=True)
+class ActivityRow:
+    """One entry, or consecutive entries of one day in which somebody did the same to several links."""
+
+    entries: Sequence[ActivityEntry]  # newest first
+    action: str = ""  # what was done to the links; empty for a single entry
+    may_continue: bool = False  # whether the next page may have more such entries
+
+    @property
+    def codes(self) -> Sequence[str]:
+        return list(dict.fromkeys(entry.code for entry in self.entries))
+
+    @property
+    def named_codes(self) -> Sequence[str]:
+        return self.codes[:_NAMED_LINKS]
+
+    @property
+    def start(self) -> ChangeCursor:
+        """The cursor of a page that begins with the first entry."""
+        first = self.entries[0].cursor
+        return first._replace(version=first.version + 1)
+
+
+@dataclass(frozen=True, slots=True)
+class ActivityRows:
+    """The rows of a page. `next` is the cursor of the next page, or None on the last one."""
+
+    rows: Sequence[ActivityRow]
+    next: ChangeCursor | None
+
+    def by_day(self, zone: tzinfo) -> Sequence[tuple[date, Sequence[ActivityRow]]]:
+        return [(day, list(rows)) for day, rows in groupby(self.rows, lambda row: _day(row.entries[0], zone))]
+
+
+async def read_rows(read: ReadEntries, before: ChangeCursor | None, zone: tzinfo, *, combines: bool) -> ActivityRows:
+    """Read the rows of one page. `zone` is the time zone in which days begin."""
+    for limit in (_ROWS_ON_A_PAGE, _MAX_ENTRIES):  # most pages need only the first attempt
+        found = await read(limit + 1, before)
+        entries, has_more = found[:limit], len(found) > limit
+        rows = _combine(entries, zone) if combines else [ActivityRow([entry]) for entry in entries]
+        if not has_more or len(rows) == _ROWS_ON_A_PAGE:
+            break
+    if has_more:
+        rows[-1] = replace(rows[-1], may_continue=True)
+    shown = rows[: min(_count_that_fit(rows), _ROWS_ON_A_PAGE)]
+    is_last_page = len(shown) == len(rows) and not has_more
+    return ActivityRows(shown, None if is_last_page else shown[-1].entries[-1].cursor)
+
+
+def _combine(entries: Sequence[ActivityEntry], zone: tzinfo) -> list[ActivityRow]:
+    rows: list[ActivityRow] = []
+    runs = groupby(entries, lambda entry: (_action(entry.change), entry.change.changed_by, _day(entry, zone)))
+    for (action, _, _), run in runs:
+        row = ActivityRow(list(run), action)
+        rows += [row] if action and len(row.codes) > _NAMED_LINKS else (ActivityRow([each]) for each in row.entries)
+    return rows
+
+
+def _action(change: LinkChange) -> str:
+    """Describe a change as if it applied to several links. Return an empty string if it needs a row of its own."""
+    if not change.fields:
+        return _CREATED
+    (name, (_, new)), *others = change.fields.items()
+    return "" if others else _ACTIONS.get((name, bool(new)), "")
+
+
+def _day(entry: ActivityEntry, zone: tzinfo) -> date:
+    return entry.change.changed_at.astimezone(zone).date()
+
+
+def _count_that_fit(rows: Sequence[ActivityRow]) -> int:
+    changes = (("".join(row.named_codes), row.entries[0].change) for row in rows)
+    return count_that_fit((codes, change.changed_by, change.fields) for codes, change in changes)

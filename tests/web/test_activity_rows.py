@@ -1,0 +1,89 @@
+"""The page "Activity" combines similar entries, so that a bulk change does not hide everything before it."""
+
+import html
+import re
+from random import Random
+
+import httpx
+import pytest
+
+from tests.web.conftest import Clock, Links
+from tests.web.pages import follow, text_of
+from tests.web.test_activity_page import INTRUDER, NO_HOSTS
+from tests.web.test_bulk_undo import EVIL, GOOD, confirm, create
+from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.link import Change
+from urlshortener.principal import ADMIN
+from urlshortener.web.dashboard import activity_rows
+
+CODES = [f"link{number:03}" for number in range(200)]
+
+
+async def test_a_bulk_change_is_one_row_and_does_not_hide_an_earlier_change(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES)
+    await links.service.update(INTRUDER, "link007", Change(EVIL), NO_HOSTS)
+    clock.advance(minutes=1)
+    await links.service.change_many(INTRUDER, CODES, BulkChange(enabled=False), NO_HOSTS)
+    page = await browser.get("/ui/activity")
+    text = text_of(page)
+    assert "200 links key ci disabled these links /link199 /link198 /link197 Show each link" in text
+    assert f"After: {EVIL}" in text and f"200 links admin created these links /link199 → {GOOD}" in text
+    assert "Earlier changes" not in text
+
+    undo = re.findall(r'href="([^"]*)">Undo these', page.text)[0]
+    assert "Undid the changes to 200 links." in text_of(await confirm(browser, await browser.get(html.unescape(undo))))
+    assert (await links.service.get(ADMIN, "link007")).target == EVIL
+
+
+async def test_the_links_of_a_row_can_be_shown_one_by_one(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES[:30])
+    await links.service.update(INTRUDER, "link007", Change(EVIL), NO_HOSTS)
+    first = await browser.get(follow(await browser.get("/ui/activity"), "Show each link"))
+    second = await browser.get(follow(first, "Earlier changes"))
+    assert re.findall(r"(link\d+) admin created", text_of(first) + text_of(second)) == CODES[:30][::-1]
+    assert "changed the target" not in first.text
+
+
+@pytest.mark.parametrize("field", ["target", "expired_url"])
+async def test_changes_of_urls_are_never_combined(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, field: str
+) -> None:
+    await create(links, clock, *CODES[:5])
+    for code in CODES[:5]:
+        change = Change(EVIL, enabled=False) if field == "target" else Change(expired_url=EVIL)
+        await links.service.update(INTRUDER, code, change, NO_HOSTS)
+    assert text_of(await browser.get("/ui/activity?name=ci")).count(EVIL) == 5
+
+
+async def test_a_row_that_continues_on_the_next_page_says_so(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(activity_rows, "_MAX_ENTRIES", 100)
+    await create(links, clock, *CODES)
+    first = await browser.get("/ui/activity")
+    second = await browser.get(follow(first, "Earlier changes"))
+    assert "At least 100 links" in text_of(first)
+    assert "10:00:00 100 links" in text_of(second) and "Earlier changes" not in second.text
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_the_pages_together_have_every_entry_once(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch, seed: int
+) -> None:
+    monkeypatch.setattr(activity_rows, "_MAX_ENTRIES", 70)
+    await create(links, clock, *CODES[:40])
+    dice, sizes = Random(seed), [40]
+    for number in range(40):
+        sizes.append(dice.choice([1, 2, 3, 4, 25, 40]))
+        change = BulkChange(add_tags=(str(number),), remove_tags=(str(number - 1),))
+        await links.service.change_many([ADMIN, INTRUDER][number % 2], CODES[: sizes[-1]], change, NO_HOSTS)
+        clock.advance(hours=dice.choice([1, 9]))
+    pages = [await browser.get("/ui/activity")]
+    while "Earlier changes" in pages[-1].text:
+        pages.append(await browser.get(follow(pages[-1], "Earlier changes")))
+    counts = re.findall(r"\d\d:\d\d:\d\d (?:link\d+|(?:At least )?(\d+) links)", " ".join(map(text_of, pages)))
+    assert sum(int(count or 1) for count in counts) == sum(sizes)
