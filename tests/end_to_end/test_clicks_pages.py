@@ -231,7 +231,7 @@ def test_the_links_of_a_campaign_are_created_and_found_on_a_phone(chromium: Brow
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         page.get_by_label("Shorten a link").fill("example.com/sale")
-        page.get_by_text("Measure a campaign").click()
+        page.get_by_text("Campaign (UTM)").click()
         page.get_by_label("Campaign name").fill("Best seller")
         page.get_by_role("button", name="Shorten").last.click()
         page.get_by_role("link", name="Create a similar link").click()

@@ -167,7 +167,7 @@ def test_a_person_finds_out_where_clicks_come_from(chromium: Browser, system: Sy
 def test_a_person_finds_the_links_of_a_campaign_and_shares_the_list(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
-        page.get_by_text("Add a title").click()
+        page.get_by_text("Title, tags, expiry").click()
         page.get_by_label("Tags").fill("Spring sale")
         code = shorten(page)
         shorten(page)
@@ -414,7 +414,7 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         expect(page.get_by_role("heading", name="Activity of key Stolen")).to_be_visible()
         page.get_by_text("Undo", exact=True).first.click()
         _check(page)
-        page.get_by_role("link", name="Undo this and all their later").click()
+        page.get_by_role("link", name="Undo these and all their later").click()
         for since, text in (
             ("2999-01-01T00:00", "There is nothing to undo"),
             ("2020-01-01T00:00", "This will be undone"),
@@ -526,9 +526,7 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
         _check(page)
         sign_in(page, system)
         _check(page)
-        expect(page.get_by_text("Add a title")).to_be_visible(visible="narrow" not in look)
-        page.get_by_label("Shorten a link").fill("h")  # phones show the options after the first character
-        page.get_by_text("Add a title").click()
+        page.get_by_text("Title, tags, expiry").click()
         page.get_by_label("Tags").fill("a tag, " + "a-long-tag-" * 5)
         code = shorten(page)
         click(system, code)

@@ -75,7 +75,7 @@ def test_a_search_clears_the_selection_and_survives_escape(chromium: Browser, sy
             page.keyboard.press(key)
         expect(message_about(page, "Disabled")).to_be_visible()
         expect(page.get_by_label("Search")).to_have_value(code)
-        page.get_by_role("link", name="Select again").press("Enter")
+        page.keyboard.press("g")  # "Select again"
         expect(page.get_by_label(f"Select {code}")).to_be_checked()
         page.keyboard.press("r")
         expect(message_about(page, "Enabled")).to_be_visible()
@@ -179,7 +179,7 @@ def test_the_keyboard_shortcuts_are_listed_and_can_be_switched_off(chromium: Bro
 def test_a_campaign_is_added_to_the_target_and_offered_again(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
-        page.get_by_text("Measure a campaign").click()
+        page.get_by_text("Campaign (UTM)").click()
         page.get_by_label("Campaign source").fill("news & more")
         page.get_by_label("Campaign name").fill("spring")
         page.get_by_label("Shorten a link").fill("https://example.com/?a=%20#top")
@@ -188,7 +188,7 @@ def test_a_campaign_is_added_to_the_target_and_offered_again(chromium: Browser, 
         expect(page.get_by_label("New link")).to_contain_text(f"leads to {shown}")
         assert shown == "https://example.com/?a=%20&utm_source=news%20%26%20more&utm_campaign=spring#top"
         page.get_by_label("Shorten a link").fill(TARGET)
-        page.get_by_text("Measure a campaign").click()
+        page.get_by_text("Campaign (UTM)").click()
         page.get_by_role("button", name="news & more · spring").click()
         expect(page.get_by_label("Campaign source")).to_have_value("news & more")
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
@@ -401,7 +401,7 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
             page.get_by_text("Actions", exact=True).click()
         page.get_by_text("More actions").click()
         page.get_by_label("Shorten a link").fill("h")
-        page.get_by_text("Measure a campaign").click()
+        page.get_by_text("Campaign (UTM)").click()
         _check(page)
         page.get_by_role("button", name="Delete", exact=True).click()
         expect(page.get_by_role("button", name="Undo")).to_be_visible()
@@ -526,7 +526,17 @@ def test_phones_show_less_common_periods_on_request(chromium: Browser, system: S
         expect(year).to_be_hidden()
         page.get_by_title("Other periods").click()
         year.click()
-        expect(year).to_have_attribute("aria-current", "true")
+        expect(page.get_by_title("Other periods")).to_have_text("12 months")
+
+
+def test_after_an_action_the_keys_move_on_from_the_focused_row(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 3)
+        for key in "xd":
+            rows.nth(1).get_by_role("link").first.press(key)
+        expect(rows.nth(1)).to_be_focused()
+        page.keyboard.press("k")
+        expect(rows.first.get_by_role("link").first).to_be_focused()
 
 
 def test_the_row_keeps_the_focus_after_an_action_at_the_top_of_the_page(chromium: Browser, system: System) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 from uuid import uuid4
 
 from urlshortener.database.base import ChangeListener
-from urlshortener.errors import CodeTaken, InvalidRequest
+from urlshortener.errors import CodeTaken, InvalidRequest, LinkChanged
 from urlshortener.links.bulk_change import BulkChange, TagCount
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
@@ -118,11 +118,17 @@ class FakeLinkRepository:
     async def find_case_variants(self) -> Collection[str]:
         return self.case_variants
 
+    def _find(self, code: str, version: int | None) -> Link | None:
+        link = self.primary.get(code)
+        if version is not None and (link is None or link.version != version):
+            raise LinkChanged
+        return link
+
     async def change(
         self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "", version: int | None = None
     ) -> Link | None:
         await self._called("change", [code])
-        link = self.primary.get(code)
+        link = self._find(code, version)
         if link is not None and not link.is_deleted:
             values = _values_of(change)
             link = self.primary[code] = dataclasses.replace(link, **values, updated_at=now, version=link.version + 1)
@@ -133,7 +139,7 @@ class FakeLinkRepository:
         self, code: str, now: datetime, *, space: str = "", by: str = "", version: int | None = None
     ) -> bool:
         await self._called("delete", [code])
-        link = self.primary.get(code)
+        link = self._find(code, version)
         is_there = link is not None and not link.is_deleted
         if link is not None and is_there:
             self.primary[code] = dataclasses.replace(link, deleted_at=now, version=link.version + 1)
@@ -163,7 +169,7 @@ class FakeLinkRepository:
         version: int | None = None,
     ) -> Link | None:
         await self._called("restore", [code])
-        link = self.primary.get(code)
+        link = self._find(code, version)
         if link is not None and link.is_deleted:
             link = dataclasses.replace(
                 link, **_values_of(change), deleted_at=None, updated_at=now, version=link.version + 1

@@ -9,7 +9,7 @@ import pytest
 
 from tests.links.fake_repository import NOON, FakeLinkRepository, ManualClock, a_draft, a_link, until
 from urlshortener import telemetry
-from urlshortener.errors import CodeTaken, OutcomeUnknown, StoreUnavailable
+from urlshortener.errors import CodeTaken, LinkChanged, OutcomeUnknown, StoreUnavailable
 from urlshortener.links import resolver as resolver_module
 from urlshortener.links import writer as link_writer
 from urlshortener.links.cache import LISTENER_GRACE_SECONDS
@@ -753,6 +753,17 @@ async def test_a_change_is_retried_if_its_reply_was_lost(writer: LinkWriter, sto
     changed = await writer.change("cat", Change(enabled=False), NOON)
     assert changed is not None
     assert not changed.enabled
+
+
+async def test_a_conflict_after_a_lost_reply_is_reported_as_unknown(
+    writer: LinkWriter, store: FakeLinkRepository
+) -> None:
+    store.primary["cat"] = a_link("cat")
+    store.failing_after_doing["change"] = [OutcomeUnknown("cut")]
+    with pytest.raises(OutcomeUnknown):
+        await writer.change("cat", Change(enabled=False), NOON, version=1)
+    with pytest.raises(LinkChanged):
+        await writer.change("cat", Change(enabled=True), NOON, version=1)
 
 
 @pytest.mark.usefixtures("short_time_limits")

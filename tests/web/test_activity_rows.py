@@ -10,7 +10,7 @@ import pytest
 from tests.web.conftest import Clock, Links
 from tests.web.pages import follow, text_of
 from tests.web.test_activity_page import INTRUDER, NO_HOSTS
-from tests.web.test_bulk_undo import EVIL, GOOD, confirm, create
+from tests.web.test_bulk_undo import EVIL, confirm, create
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import Change
 from urlshortener.principal import ADMIN
@@ -28,13 +28,36 @@ async def test_a_bulk_change_is_one_row_and_does_not_hide_an_earlier_change(
     await links.service.change_many(INTRUDER, CODES, BulkChange(enabled=False), NO_HOSTS)
     page = await browser.get("/ui/activity")
     text = text_of(page)
-    assert "200 links key ci disabled these links /link199 /link198 /link197 Show each link" in text
-    assert f"After: {EVIL}" in text and f"200 links admin created these links /link199 → {GOOD}" in text
+    assert "200 links key ci disabled these links /link199 /link198 /link197 Show all" in text
+    assert (
+        f"After: {EVIL}" in text
+        and "200 links admin created these links /link199 disabled Target: example.com/" in text
+    )
     assert "Earlier changes" not in text
 
     undo = re.findall(r'href="([^"]*)">Undo these', page.text)[0]
     assert "Undid the changes to 200 links." in text_of(await confirm(browser, await browser.get(html.unescape(undo))))
     assert (await links.service.get(ADMIN, "link007")).target == EVIL
+    assert "disabled these links /link199 undone" in text_of(await browser.get("/ui/activity?name=ci"))
+
+
+async def test_a_row_does_not_attribute_a_later_target_to_the_creator(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES[:4])
+    await links.service.update(INTRUDER, "link003", Change(EVIL), NO_HOSTS)
+    text = text_of(await browser.get("/ui/activity?name=admin"))
+    assert "/link003 Now leads to evil.example/ /link002 → example.com/" in text
+
+
+async def test_an_entry_is_not_combined_with_much_later_ones(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, "prize")
+    clock.advance(minutes=10)
+    await create(links, clock, *CODES[:4])
+    text = text_of(await browser.get("/ui/activity?name=admin"))
+    assert "4 links created these links" in text and "prize created the link" in text
 
 
 async def test_the_links_of_a_row_can_be_shown_one_by_one(
@@ -42,7 +65,7 @@ async def test_the_links_of_a_row_can_be_shown_one_by_one(
 ) -> None:
     await create(links, clock, *CODES[:30])
     await links.service.update(INTRUDER, "link007", Change(EVIL), NO_HOSTS)
-    first = await browser.get(follow(await browser.get("/ui/activity"), "Show each link"))
+    first = await browser.get(follow(await browser.get("/ui/activity"), "Show all"))
     second = await browser.get(follow(first, "Earlier changes"))
     assert re.findall(r"(link\d+) admin created", text_of(first) + text_of(second)) == CODES[:30][::-1]
     assert "changed the target" not in first.text

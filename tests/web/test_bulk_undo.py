@@ -13,8 +13,8 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.pages import follow, found, text_of
-from tests.web.test_activity_page import INTRUDER, NO_HOSTS
-from tests.web.test_people_pages import sign_in
+from tests.web.test_activity_page import INTRUDER, NO_HOSTS, press
+from tests.web.test_people_pages import ANA, sign_in
 from urlshortener.accounts.people import People
 from urlshortener.links import bulk_undo
 from urlshortener.links.bulk_change import BulkChange
@@ -479,3 +479,17 @@ async def test_only_admins_can_undo(browser: httpx.AsyncClient, people: People, 
     await sign_in(browser, people, Role.EDITOR)
     page = await preview(browser, clock())
     assert (page.status_code, (await browser.post(page.url)).status_code) == (403, 403)
+
+
+@pytest.mark.parametrize("name", ["key ci", ANA])
+async def test_after_revoking_access_the_preview_is_shown_again(
+    browser: httpx.AsyncClient, people: People, clock: Clock, name: str
+) -> None:
+    await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
+    await people.invite(ADMIN, ANA, Role.EDITOR)
+    page = await preview(browser, clock(), name)
+    question = await press(browser, page, "Remove this person" if name == ANA else "Revoke this key")
+    assert (await browser.get(follow(question, "Cancel"))).url == page.url
+    fields = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', question.text))
+    after = await browser.post(question.url, data={**fields, "confirmed": "yes"}, follow_redirects=True)
+    assert after.url == page.url and "still has access" not in after.text

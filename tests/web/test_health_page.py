@@ -47,7 +47,7 @@ async def test_the_page_says_that_everything_works(browser: httpx.AsyncClient, f
 async def test_the_page_begins_with_a_summary(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings += [ok(MISSING_CLICKS, "none"), error("clock", "wrong")]
     page = text_of(await browser.get("/ui/health"))
-    assert "1 check failed 1 check passed No clicks are missing See whether clicks are waiting Needs attention" in page
+    assert "1 check failed 1 check passed No clicks are missing Watch clicks live Needs attention" in page
 
 
 async def test_missing_clicks_are_not_denied(browser: httpx.AsyncClient, findings: list[Finding]) -> None:

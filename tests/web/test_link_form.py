@@ -185,9 +185,16 @@ async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(
     created = await browser.post("/ui", data={"replaces": "bgas", "code": "bags"}, follow_redirects=True)
     new = await links.service.get(ADMIN, "bags")
     assert replace(new, id=old.id, code=old.code, version=old.version) == old
-    assert new.version == 1, "it was never enabled"
+    assert new.version == 1, "the copy is created disabled in one write"
     assert "The old link /bgas still exists, and keeps its clicks. Delete /bgas" in text_of(created)
     await browser.post("/ui/links/bgas", data={"delete": "yes"})
     assert "The old link" not in (await browser.get(created.url)).text
     clock.advance(hours=2)
     assert "This link has expired." in text_of(await browser.post("/ui", data={"replaces": "bags", "code": "sacks"}))
+
+
+async def test_a_similar_link_keeps_the_target_after_expiry(browser: httpx.AsyncClient, clock: Clock) -> None:
+    await shorten(browser, "https://example.com/", code="cat", expires_at="2030-01-15", expired_url="example.org/shop")
+    for path in ("/ui?created=cat", "/ui/links/cat"):
+        assert "Target after expiry: https://example.org/shop" in text_of(await browser.get(path))
+    assert 'value="https://example.org/shop"' in (await browser.get("/ui?like=cat")).text

@@ -146,7 +146,7 @@ async def test_many_links_lead_elsewhere_after_their_end(browser: httpx.AsyncCli
     confirmation = await change(
         browser, "/ui/change?tag=sale", action="set_expired_url", expired_url="a.example", all="yes"
     )
-    assert "Set the target after expiry of 3 links to a.example?" in text_of(confirmation)
+    assert "Redirect 3 links to a.example after expiry?" in text_of(confirmation)
     await change(browser, "/ui/change?tag=sale", **hidden_fields(confirmation))
     assert await ends() == ["https://a.example/"] * 3
     await change(browser, action="remove_expired_url", code="ant")

@@ -73,7 +73,7 @@ async def test_the_date_and_the_time_of_the_end_can_be_changed_separately(
 async def test_a_time_without_a_date_is_an_error(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     page = await save(browser, "cat", expires_at_time="12:00")
-    assert "The expiry date needs a valid date." in text_of(page)
+    assert "The expiry date is missing or invalid." in text_of(page)
     assert SettingsFields(page.text).fields["expires_at_time"] == "12:00"
 
 
@@ -106,7 +106,7 @@ async def test_all_options_of_a_link_can_be_changed(browser: httpx.AsyncClient, 
         ("url", "no address", "The URL must start with"),
         ("tags", "x" * 65, "A tag must have 1 to 64 characters"),
         ("note", "x" * 4097, "The note must have at most 4,096 characters"),
-        ("starts_at", "tomorrow", "The start date needs a valid date."),
+        ("starts_at", "tomorrow", "The start date is missing or invalid."),
         ("expires_at", "2001-01-01T00:00", "The expiry date must be in the future."),
         ("expired_url", "http://s.example/cat", "The URL leads to this URL shortener itself."),
     ],

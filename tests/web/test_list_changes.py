@@ -73,7 +73,10 @@ async def test_a_change_clears_the_selection_and_offers_it_again(browser: httpx.
     changed = await change(browser, action=action, tag="new", code=["cat1", "dog"])
     page = await browser.get(changed.headers["Location"])
     assert not checked.search(page.text)
-    assert set(checked.findall((await browser.get(follow(page, "Select again"))).text)) == {"cat1", "dog"}
+    assert set(checked.findall((await browser.get(follow(page, "Select again<kbd[^>]*>g</kbd>"))).text)) == {
+        "cat1",
+        "dog",
+    }
 
 
 async def test_enabling_counts_and_undoes_only_the_links_that_were_disabled(browser: httpx.AsyncClient) -> None:

@@ -51,7 +51,7 @@ class UndoPlan:
     fields: Mapping[str, tuple[Any, Any]] = field(default_factory=dict)  # earlier and current values, as in LinkChange
     is_new: bool = False  # whether the author has created the link within the scope
     needs_review: bool = False  # whether a part cannot be undone automatically
-    has_untrusted_url: bool = False  # whether the link may still be hijacked afterwards; this needs a review
+    may_be_hijacked: bool = False  # even after the undo; this needs a review
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,19 +80,19 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
         return None if is_repaired else UndoPlan(link, first, {"enabled": False}, needs_review=True)
     edits = _edits_by_field(changes)
     fields = _net_changes(link, edits, scope)
-    has_untrusted_url = any(_is_untrusted(edits[name, ""], scope) for name in URL_FIELDS if (name, "") in edits)
+    may_be_hijacked = any(_is_untrusted(edits[name, ""], scope) for name in URL_FIELDS if (name, "") in edits)
     if link.is_deleted and "deleted_at" not in fields:  # it cannot be changed, but somebody may restore it later
-        is_hijacked = has_untrusted_url or URL_FIELDS & fields.keys()
-        is_lost = _is_deleted_by(scope.author, changes) and _is_used_by_others(changes, scope)
-        return UndoPlan(link, first, {}, fields, needs_review=True) if is_hijacked or is_lost else None
+        is_hijacked = may_be_hijacked or URL_FIELDS & fields.keys()
+        has_deleted_edits = _is_deleted_by(scope.author, changes) and _is_used_by_others(changes, scope)
+        return UndoPlan(link, first, {}, fields, needs_review=True) if is_hijacked or has_deleted_edits else None
     is_in_use = "deleted_at" in fields and not link.is_deleted and _is_used_by_others(changes, scope)
     if is_in_use:  # deleting it again would discard the work of somebody else
         del fields["deleted_at"]
     values = {name: parse_value(name, old) for name, (old, _) in fields.items() if name != "deleted_at"}
     invalid = find_invalid_fields(values, link, now)
     valid = {name: value for name, value in values.items() if name not in invalid}
-    needs_review = has_untrusted_url or is_in_use or bool(invalid)
-    plan = UndoPlan(link, first, valid, fields, needs_review=needs_review, has_untrusted_url=has_untrusted_url)
+    needs_review = may_be_hijacked or is_in_use or bool(invalid)
+    plan = UndoPlan(link, first, valid, fields, needs_review=needs_review, may_be_hijacked=may_be_hijacked)
     return plan if fields or needs_review else None
 
 
@@ -266,7 +266,7 @@ class BulkUndo:
             if (current := await self._plan_again(scope, plan.link.code)) is None:
                 return None
             plan = current
-        return replace(plan, has_untrusted_url=True)  # somebody is still changing the link
+        return replace(plan, may_be_hijacked=True)  # somebody is still changing the link
 
     async def _plan_again(self, scope: UndoScope, code: str) -> UndoPlan | None:
         link = (await self._links.get_many(scope.admin, [code])).get(code)

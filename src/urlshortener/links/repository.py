@@ -83,8 +83,8 @@ class LinkRepository(Protocol):
     ) -> Link | None:
         """Change a link and notify every listener. Return None if the link does not exist or was deleted.
 
-        With a `version`, this method, `delete` and `restore` change only that version of the link. If they change
-        nothing, they raise LinkChanged.
+        With a `version`, this method, `delete` and `restore` raise LinkChanged if the link has another version, or
+        is not in the required state.
         """
         ...
 

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from urlshortener import telemetry
 from urlshortener.backoff import Backoff
-from urlshortener.errors import Incomplete, InvalidRequest, OutcomeUnknown, StoreUnavailable
+from urlshortener.errors import Incomplete, InvalidRequest, LinkChanged, OutcomeUnknown, StoreUnavailable
 from urlshortener.links.batching import Batcher, DeadlineQueue, PendingItem
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks
 from urlshortener.links.cache import LinkCache, PendingRead
@@ -300,6 +300,8 @@ async def _with_retries(attempt: Callable[[], Awaitable[Result]], *, settles: bo
             last_error = unknown = error
         except StoreUnavailable as error:
             last_error = unknown or error
+        except LinkChanged as error:
+            raise unknown or error from None  # an earlier attempt may have made this change
         extra_seconds = SETTLE_SECONDS if unknown and settles else -LAST_ATTEMPT_SECONDS
         pause_seconds = backoff.next_seconds()
         if clock() + pause_seconds > started_at + ANSWER_SECONDS + extra_seconds:

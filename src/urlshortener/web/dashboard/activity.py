@@ -30,6 +30,7 @@ from urlshortener.web.public_url import PublicUrl
 _SEARCHED_CHANGES = 30  # of each link, to find out who has set a URL
 _MAX_NAME_LENGTH = 320
 _MAX_SUGGESTED_NAMES = 100
+_MAX_SUGGESTED_BYTES = 80  # of a name, to keep the page small
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 
 
@@ -75,18 +76,18 @@ class ActivityPage:
         return await render(
             "activity.html",
             name=name,
-            names=[*(person.email for person in people), *(key.principal_name for key in keys)][:_MAX_SUGGESTED_NAMES],
-            page_url=_page_url(request),
+            names=_suggested_names(people, keys),
+            page_url=_current_url(request),
             credentials=Credentials.of(name, people, keys, self._now()),
             page=page,
-            links=await self._links.get_many(principal, {code for row in page.rows for code in row.named_codes}),
+            links=await self._links.get_many(principal, {entry.code for row in page.rows for entry in row.examples}),
             histories=await self._links.histories(principal, single_codes, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
             is_key=name.startswith(KEY_NAME_PREFIX),
             is_first_page=before is None,
             shows_each="each" in request.query_params,
-            url_of_page=_url_of_page,
+            url_for=_url,
             describe=describe,
             zone=reader_zone(request),
         )
@@ -95,10 +96,10 @@ class ActivityPage:
         self, request: Request, principal: Principal, before: ChangeCursor | None
     ) -> tuple[str, ActivityRows]:
         """Return the full name and its rows. The name of a key may be typed without its prefix."""
-        typed, combines = read_name(request), "each" not in request.query_params
+        typed, shows_each = read_name(request), "each" in request.query_params
         for name in (typed, KEY_NAME_PREFIX + typed) if typed else ("",):
             read = partial(self._links.activity, principal, ActivityFilter(name or None))
-            page = await read_rows(read, before, reader_zone(request), combines=combines)
+            page = await read_rows(read, before, reader_zone(request), shows_each=shows_each)
             if page.rows:
                 return name, page
         return typed, page
@@ -112,7 +113,7 @@ class ActivityPage:
             await self._links.update(principal, form["disable"], Change(enabled=False), own_hosts)
         else:
             await self._undo(principal, form, own_hosts)
-        return redirect(_page_url(request))
+        return redirect(_current_url(request))
 
     async def _restore(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
         """Restore the version of a link that the page has shown. With `author`, also undo their changes of its URLs."""
@@ -134,17 +135,22 @@ class ActivityPage:
                 await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
 
 
+def _suggested_names(people: Sequence[Person], keys: Sequence[ApiKey]) -> Sequence[str]:
+    names = *(person.email for person in people), *(key.principal_name for key in keys)
+    return [name for name in names if len(name.encode()) <= _MAX_SUGGESTED_BYTES][:_MAX_SUGGESTED_NAMES]
+
+
 def read_name(request: Request) -> str:
     """Return the name of a person or an API key in the query parameter `name`."""
     return request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
 
 
-def _page_url(request: Request) -> str:
+def _current_url(request: Request) -> str:
     before = parse_change_cursor(request.query_params.get("before", ""))
-    return _url_of_page(read_name(request), before, shows_each="each" in request.query_params)
+    return _url(read_name(request), before, shows_each="each" in request.query_params)
 
 
-def _url_of_page(name: str, before: ChangeCursor | None, *, shows_each: bool) -> str:
+def _url(name: str, before: ChangeCursor | None, *, shows_each: bool) -> str:
     query = {"name": name, "before": before and format_change_cursor(before), "each": "1" if shows_each else ""}
     return f"{ACTIVITY}?{urlencode({parameter: value for parameter, value in query.items() if value})}"
 

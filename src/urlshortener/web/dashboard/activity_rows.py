@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
-from datetime import date, tzinfo
+from datetime import date, timedelta, tzinfo
 from itertools import groupby
 
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkChange
@@ -11,6 +11,7 @@ from urlshortener.web.dashboard.change_descriptions import count_that_fit
 
 _ROWS_ON_A_PAGE = 20
 _NAMED_LINKS = 3  # in a combined row; entries are only combined if there are more links than this
+_MAX_PAUSE = timedelta(minutes=2)  # between two entries of a row
 _MAX_ENTRIES = 500  # on a page; reading more would make it slow
 
 _CREATED = Message("created these links")
@@ -42,8 +43,9 @@ class ActivityRow:
         return list(dict.fromkeys(entry.code for entry in self.entries))
 
     @property
-    def named_codes(self) -> Sequence[str]:
-        return self.codes[:_NAMED_LINKS]
+    def examples(self) -> Sequence[ActivityEntry]:
+        """The entries that the row names."""
+        return self.entries[:_NAMED_LINKS]
 
     @property
     def start(self) -> ChangeCursor:
@@ -63,12 +65,12 @@ class ActivityRows:
         return [(day, list(rows)) for day, rows in groupby(self.rows, lambda row: _day(row.entries[0], zone))]
 
 
-async def read_rows(read: ReadEntries, before: ChangeCursor | None, zone: tzinfo, *, combines: bool) -> ActivityRows:
-    """Read the rows of one page. `zone` is the time zone in which days begin."""
+async def read_rows(read: ReadEntries, before: ChangeCursor | None, zone: tzinfo, *, shows_each: bool) -> ActivityRows:
+    """Read the rows of one page. `zone` is the time zone in which days begin. `shows_each` combines nothing."""
     for limit in (_ROWS_ON_A_PAGE, _MAX_ENTRIES):  # most pages need only the first attempt
         found = await read(limit + 1, before)
         entries, has_more = found[:limit], len(found) > limit
-        rows = _combine(entries, zone) if combines else [ActivityRow([entry]) for entry in entries]
+        rows = [ActivityRow([entry]) for entry in entries] if shows_each else _combine(entries, zone)
         if not has_more or len(rows) == _ROWS_ON_A_PAGE:
             break
     if has_more:
@@ -79,12 +81,25 @@ async def read_rows(read: ReadEntries, before: ChangeCursor | None, zone: tzinfo
 
 
 def _combine(entries: Sequence[ActivityEntry], zone: tzinfo) -> list[ActivityRow]:
+    runs: list[list[ActivityEntry]] = []
+    for entry in entries:
+        if not runs or not _belong_together(runs[-1][-1], entry, zone):
+            runs.append([])
+        runs[-1].append(entry)
     rows: list[ActivityRow] = []
-    runs = groupby(entries, lambda entry: (_action(entry.change), entry.change.changed_by, _day(entry, zone)))
-    for (action, _, _), run in runs:
-        row = ActivityRow(list(run), action)
-        rows += [row] if action and len(row.codes) > _NAMED_LINKS else (ActivityRow([each]) for each in row.entries)
+    for run in runs:
+        row = ActivityRow(run, _action(run[0].change))
+        rows += [row] if row.action and len(row.codes) > _NAMED_LINKS else (ActivityRow([entry]) for entry in run)
     return rows
+
+
+def _belong_together(later: ActivityEntry, earlier: ActivityEntry, zone: tzinfo) -> bool:
+    return (
+        later.change.changed_by == earlier.change.changed_by
+        and later.change.changed_at - earlier.change.changed_at <= _MAX_PAUSE
+        and _action(later.change) == _action(earlier.change)
+        and _day(later, zone) == _day(earlier, zone)
+    )
 
 
 def _action(change: LinkChange) -> str:
@@ -100,5 +115,5 @@ def _day(entry: ActivityEntry, zone: tzinfo) -> date:
 
 
 def _count_that_fit(rows: Sequence[ActivityRow]) -> int:
-    changes = (("".join(row.named_codes), row.entries[0].change) for row in rows)
+    changes = (("".join(entry.code for entry in row.examples), row.entries[0].change) for row in rows)
     return count_that_fit((codes, change.changed_by, change.fields) for codes, change in changes)

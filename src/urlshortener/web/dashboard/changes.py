@@ -46,12 +46,12 @@ _ACTIONS = {
         Message("Removed the expiry date from %(links)s."),
     ),
     "set_expired_url": (
-        Message("Set the target after expiry of %(links)s to %(expired_url)s"),
-        Message("Changed the target after expiry of %(links)s."),
+        Message("Redirect %(links)s to %(expired_url)s after expiry"),
+        Message("Changed “Target after expiry” for %(links)s."),
     ),
     "remove_expired_url": (
-        Message("Remove the target after expiry of %(links)s"),
-        Message("Removed the target after expiry of %(links)s."),
+        Message("Clear “Target after expiry” for %(links)s"),
+        Message("Cleared “Target after expiry” for %(links)s."),
     ),
     "enable": (Message("Enable %(links)s"), Message("Enabled %(links)s.")),
     "disable": (Message("Disable %(links)s"), Message("Disabled %(links)s.")),

@@ -58,7 +58,9 @@ def label_positions(count: int) -> Mapping[int, float]:
     If points are close together, those at the edges are not chosen, because their labels would not fit.
     """
     step = math.ceil(count / _MAX_LABELS)
-    return {point: round(100 * (point + 0.5) / count, 1) for point in range(step // 2, count - (step - 1) // 2, step)}
+    margin = (step - 1) // 2
+    points = range(count - 1 - margin, margin - 1, -step)  # from the end, so that the latest days have a label
+    return {point: round(100 * (point + 0.5) / count, 1) for point in reversed(points)}
 
 
 def _height(count: int, highest: int) -> float:

@@ -5,7 +5,6 @@ Days begin at midnight in the time zone of the service, so that all numbers on t
 
 import asyncio
 import dataclasses
-from bisect import bisect_left
 from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -235,13 +234,12 @@ class ClicksReader:
             self._read_all_time(subject),
             self._top_links(view, subject, period),
         )
-        if _reads_months(view, subject) and view.value is None:  # a filtered series has no merged months
-            series, period = _from_first_month_with_clicks(series, period, self._calendar.zone)
         first_day = self._first_day_of_graph(view, subject)
         is_shortened = period.start < first_day
-        has_only_months = (
-            _reads_months(view, subject) and max(period.start, first_day) < self._calendar.first_single_day
-        )
+        has_only_months = False
+        if _reads_months(view, subject) and series.buckets:
+            series = _from_first_month_with_clicks(series, self._calendar.zone)
+            has_only_months = series.buckets[0][0] < start_of_day(self._calendar.first_single_day, self._calendar.zone)
         is_by_month = has_only_months or len(series.buckets) > _MAX_POINTS
         return Clicks(
             all_time,
@@ -349,12 +347,11 @@ def _reads_months(view: View, subject: str | LinkGroup) -> bool:
     return view.all_time_start is not None and isinstance(subject, LinkGroup)
 
 
-def _from_first_month_with_clicks(series: Series, period: Period, zone: tzinfo) -> tuple[Series, Period]:
+def _from_first_month_with_clicks(series: Series, zone: tzinfo) -> Series:
     """Leave out the months before the first click. If the rest has no merged months, the graph can show days."""
-    days = [at.astimezone(zone).date() for at, _ in series.buckets]
-    first_click = next((day for day, (_, count) in zip(days, series.buckets, strict=True) if count), period.start)
-    start = max(period.start, first_click.replace(day=1))
-    return Series(series.buckets[bisect_left(days, start) :]), Period(start, period.end)
+    first_click = next((at for at, count in series.buckets if count), series.buckets[0][0])
+    start = start_of_day(first_click.astimezone(zone).date().replace(day=1), zone)
+    return Series([(at, count) for at, count in series.buckets if at >= start])
 
 
 def _month_before(month: Period, *, has_ended: bool) -> Period:

@@ -4,7 +4,6 @@ import shlex
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from urllib.parse import urlencode
-from uuid import UUID
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -16,7 +15,7 @@ from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import KEYS
 from urlshortener.web.dashboard.forms import parse_id, read_form
 from urlshortener.web.dashboard.link_form import error_messages, read_end
-from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render
+from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render, undo_url
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_REVOKED_KEYS = 20
@@ -43,7 +42,7 @@ class KeyPages:
         """Create or revoke a key."""
         form = await read_form(request)
         if "revoke" in form:
-            return await self._revoke(principal, parse_id(form["revoke"]), is_confirmed="confirmed" in form)
+            return await self._revoke(principal, form)
         try:
             role = Role(form["role"]) if form.get("role") in _ROLES else Role.VIEWER
             end = read_end(form["end"], reader_zone(request)) if form.get("end") else None
@@ -53,15 +52,19 @@ class KeyPages:
         example = _example(self._public_url.of(request.scope), secret, role)
         return await self._page(request, principal, {}, secret=secret, example=example)
 
-    async def _revoke(self, principal: Principal, key_id: UUID, *, is_confirmed: bool) -> Response:
+    async def _revoke(self, principal: Principal, form: Mapping[str, str]) -> Response:
+        """If the form has the field `since`, return to the preview of an undo."""
+        key_id, since = parse_id(form["revoke"]), form.get("since", "")
         key = next((key for key in await self._keys.list(principal) if key.id == key_id), None)
-        if key and not is_confirmed:
+        preview_url = undo_url(key.principal_name, since) if key and since else ""
+        if key and "confirmed" not in form:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
             consequence = Message("Programs that use this key will stop working. Its links keep working.")
-            return await ask_to_confirm(KEYS, {"revoke": key_id}, question, consequence, Message("Revoke"))
+            fields = {"revoke": key_id, "since": since}
+            return await ask_to_confirm(KEYS, fields, question, consequence, Message("Revoke"), cancel_url=preview_url)
         await self._keys.revoke(principal, key_id)
-        return redirect(f"{KEYS}?{urlencode({'revoked': key.principal_name})}" if key else KEYS)
+        return redirect(preview_url or (f"{KEYS}?{urlencode({'revoked': key.principal_name})}" if key else KEYS))
 
     async def _page(
         self,

@@ -39,7 +39,18 @@ FORWARD_QUERY_LABELS = {
     MERGE: Message("Always pass on"),
     NEVER: Message("Never pass on"),
 }
-NEW_LINK_FIELDS = ("url", "code", "title", "tags", "note", "expires_at", "reuse", *_TAG_CHECKBOXES, *PARAMETERS)
+NEW_LINK_FIELDS = (
+    "url",
+    "code",
+    "title",
+    "tags",
+    "note",
+    "expires_at",
+    "expired_url",
+    "reuse",
+    *_TAG_CHECKBOXES,
+    *PARAMETERS,
+)
 EMPTY_FORM = {"campaign_tag": "on"}
 
 
@@ -52,6 +63,7 @@ def read_new_link(form: Mapping[str, str]) -> NewLink:
         note=form.get("note"),
         tags=_tags_of(form),
         expires_at=_read_time(form, "expires_at"),
+        expired_url=with_scheme(form.get("expired_url", "")) or None,
         reuse=bool(form.get("reuse")),
     )
 
@@ -76,7 +88,7 @@ def target_of(form: Mapping[str, str]) -> str:
 
 
 def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]:
-    """The fields of the form for a new link with the same target, campaign parameters, title, tags, note and end.
+    """The fields of the form for a new link with the same target, campaign parameters, title, tags, note and expiry.
 
     The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters. A
     title that names the source is left out, because the new link usually has a different source.
@@ -88,6 +100,7 @@ def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]
     return {
         "url": url,
         "expires_at": _time_fields("expires_at", end, zone)["expires_at"],
+        "expired_url": (end and link.expired_url) or "",
         "title": "" if source and _has_word(title, source) else title,
         "note": " ".join((link.note or "").splitlines()),
         "tags": ", ".join(tag for tag in link.tags if tag not in (campaign, source)),
@@ -215,4 +228,4 @@ def _read_time(form: Mapping[str, str], name: str) -> datetime | None:
     try:
         return parse_time(f"{day} {time_of_day}", parse_zone(form.get("zone", "UTC")), is_end=name == "expires_at")
     except ValueError:
-        raise InvalidBody(Message("%(field)s needs a valid date.", field=name), name) from None
+        raise InvalidBody(Message("%(field)s is missing or invalid.", field=name), name) from None

@@ -15,7 +15,7 @@ from urlshortener.web.dashboard import HOME, PEOPLE
 from urlshortener.web.dashboard.forms import parse_id, read_form
 from urlshortener.web.dashboard.labels import ROLE_NAMES
 from urlshortener.web.dashboard.link_form import error_messages
-from urlshortener.web.dashboard.render import ask_to_confirm, redirect, render
+from urlshortener.web.dashboard.render import ask_to_confirm, redirect, render, undo_url
 from urlshortener.web.dashboard.sign_in import INVITATION
 from urlshortener.web.public_url import PublicUrl
 
@@ -43,7 +43,7 @@ class PeoplePages:
         form = await read_form(request)
         role = Role(form["role"]) if form.get("role") in _ROLES else None
         if "remove" in form:
-            return await self._remove(principal, parse_id(form["remove"]), is_confirmed="confirmed" in form)
+            return await self._remove(principal, form)
         if "change" in form and role:
             return await self._change_role(principal, parse_id(form["change"]), role, is_confirmed="confirmed" in form)
         try:
@@ -64,9 +64,12 @@ class PeoplePages:
         )
         return await self._page(principal, {}, link, invited, invited_again=known.name if known else "")
 
-    async def _remove(self, principal: Principal, person_id: UUID, *, is_confirmed: bool) -> Response:
+    async def _remove(self, principal: Principal, form: Mapping[str, str]) -> Response:
+        """If the form has the field `since`, return to the preview of an undo."""
+        person_id, since = parse_id(form["remove"]), form.get("since", "")
         person = await self._find(principal, person_id)
-        if person and not is_confirmed:
+        preview_url = undo_url(person.email, since) if person and since else ""
+        if person and "confirmed" not in form:
             question = Message("Remove %(name)s?", name=person.email)
             is_me = person.email == principal.name
             consequence = (
@@ -74,9 +77,12 @@ class PeoplePages:
                 if is_me
                 else Message("This person will lose access. Their links will keep working.")
             )
-            return await ask_to_confirm(PEOPLE, {"remove": person_id}, question, consequence, Message("Remove"))
+            fields = {"remove": person_id, "since": since}
+            return await ask_to_confirm(
+                PEOPLE, fields, question, consequence, Message("Remove"), cancel_url=preview_url
+            )
         await self._people.remove(principal, person_id)
-        return redirect(f"{PEOPLE}?{urlencode({'removed': person.email})}" if person else PEOPLE)
+        return redirect(preview_url or (f"{PEOPLE}?{urlencode({'removed': person.email})}" if person else PEOPLE))
 
     async def _change_role(self, principal: Principal, person_id: UUID, role: Role, *, is_confirmed: bool) -> Response:
         person = await self._find(principal, person_id)

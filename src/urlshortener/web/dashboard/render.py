@@ -26,7 +26,7 @@ from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
-from urlshortener.web.dashboard import ACTIVITY, HOME, IMPORT_RESULT, QR_CODES, TAGS
+from urlshortener.web.dashboard import ACTIVITY, HOME, IMPORT_RESULT, QR_CODES, TAGS, UNDO
 from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, calendar_periods
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
@@ -133,11 +133,17 @@ async def render(template: str, *, status: int = 200, **values: Any) -> Response
 
 
 async def ask_to_confirm(
-    path: str, fields: Mapping[str, object], question: str, consequence: str, button_label: str
+    path: str, fields: Mapping[str, object], question: str, consequence: str, button_label: str, *, cancel_url: str = ""
 ) -> Response:
     """Render a question. Its button sends the fields and the field `confirmed` to `path`."""
     return await render(
-        "confirm.html", path=path, fields=fields, question=question, consequence=consequence, button_label=button_label
+        "confirm.html",
+        path=path,
+        cancel_url=cancel_url or path,
+        fields=fields,
+        question=question,
+        consequence=consequence,
+        button_label=button_label,
     )
 
 
@@ -216,6 +222,11 @@ def tag_url(tag: str) -> str:
     return f"{TAGS}/{quote(tag, safe='')}"
 
 
+def undo_url(name: str, since: str) -> str:
+    """The preview of undoing what a person or a key has done since a time (RFC 3339)."""
+    return f"{UNDO}?{urlencode({'name': name, 'since': since})}"
+
+
 def _activity_url(name: str) -> str:
     return f"{ACTIVITY}?{urlencode({'name': name})}"
 
@@ -226,6 +237,7 @@ _TEMPLATES.globals |= {
     "link_url": link_url,
     "tag_url": tag_url,
     "activity_url": _activity_url,
+    "undo_url": undo_url,
     "count_links": count_links,
     "calendar_periods": calendar_periods,
     "readable_url": readable_url,

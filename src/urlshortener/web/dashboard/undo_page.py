@@ -17,11 +17,10 @@ from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.times import parse_time
-from urlshortener.web.dashboard import UNDO
 from urlshortener.web.dashboard.activity import Credentials, format_change_cursor, parse_change_cursor, read_name
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import parse_count, read_fields
-from urlshortener.web.dashboard.render import reader_zone, redirect, render
+from urlshortener.web.dashboard.render import reader_zone, redirect, render, undo_url
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_SHOWN_PLANS = 20
@@ -48,8 +47,8 @@ class _Progress:
         return cls(disabled, undone, incomplete, review, parse_change_cursor(values.get("cursor", "")))
 
     def after(self, step: UndoStep, review: Sequence[UndoPlan]) -> "_Progress":
-        urgent = [plan.link.code for plan in review if plan.has_untrusted_url]  # these links may still be hijacked
-        others = [plan.link.code for plan in review if not plan.has_untrusted_url]
+        urgent = [plan.link.code for plan in review if plan.may_be_hijacked]
+        others = [plan.link.code for plan in review if not plan.may_be_hijacked]
         disabled = sum(plan.is_new for plan in step.plans)
         return _Progress(
             self.disabled + disabled,
@@ -147,4 +146,4 @@ def _read_scope(request: Request, principal: Principal) -> UndoScope:
 
 
 def _url(scope: UndoScope) -> str:
-    return f"{UNDO}?{urlencode({'name': scope.author, 'since': scope.since.isoformat()})}"
+    return undo_url(scope.author, scope.since.isoformat())

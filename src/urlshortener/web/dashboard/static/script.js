@@ -620,8 +620,7 @@ function press(key) {
 
 // After an action on the list, `j` and `k` return to the row that last had the focus.
 const listedLinks = () => [...document.querySelectorAll(".links li")];
-// After an action, the `li` itself has the focus. Ignore that, so that `j` enters this row instead of the next.
-const focusedRow = () => listedLinks().indexOf(document.activeElement.closest(".links li:not(:focus)"));
+const focusedRow = () => listedLinks().indexOf(document.activeElement.closest(".links li"));
 let lastRow = 0;
 
 document.addEventListener("focusin", () => { if (focusedRow() >= 0) lastRow = focusedRow(); });
