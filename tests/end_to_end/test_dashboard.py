@@ -238,7 +238,7 @@ def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: 
         state = page.locator(".system").first
         page.route("**/ui/live", lambda route: route.fulfill(status=503))
         expect(state).to_have_text(re.compile(r"\w+ unknown"))
-        expect(page.get_by_text("counted as they arrive")).to_be_hidden()
+        expect(page.get_by_text("Counting is up to date")).to_be_hidden()
         page.unroute("**/ui/live")
         expect(state).to_contain_text("ok")
 

@@ -36,4 +36,4 @@ def test_clicks_wait_while_rabbitmq_does_not_answer_and_are_counted_afterwards(
             own_rabbitmq.resume()
             expect(counted).to_have_text("7", timeout=60_000)
             expect(waiting).to_have_text("0")
-            expect(page.get_by_text("counted as they arrive")).to_be_visible(timeout=30_000)
+            expect(page.get_by_text("Counting is up to date")).to_be_visible(timeout=30_000)

@@ -10,13 +10,14 @@ import pytest
 from tests.web.conftest import Clock, Links
 from tests.web.pages import follow, text_of
 from tests.web.test_activity_page import INTRUDER, NO_HOSTS
-from tests.web.test_bulk_undo import EVIL, confirm, create
+from tests.web.test_bulk_undo import EVIL, GOOD, confirm, create
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import Change
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard import activity_rows
 
-CODES = [f"link{number:03}" for number in range(200)]
+CODES = [f"link{number:03}" for number in range(120)]
 
 
 async def test_a_bulk_change_is_one_row_and_does_not_hide_an_earlier_change(
@@ -28,17 +29,17 @@ async def test_a_bulk_change_is_one_row_and_does_not_hide_an_earlier_change(
     await links.service.change_many(INTRUDER, CODES, BulkChange(enabled=False), NO_HOSTS)
     page = await browser.get("/ui/activity")
     text = text_of(page)
-    assert "200 links key ci disabled these links /link199 /link198 /link197 Show all" in text
+    assert "120 links key ci disabled these links /link119 /link118 /link117 Show each one" in text
     assert (
         f"After: {EVIL}" in text
-        and "200 links admin created these links /link199 disabled Target: example.com/" in text
+        and "120 links admin created these links /link119 disabled Target: example.com/" in text
     )
     assert "Earlier changes" not in text
 
     undo = re.findall(r'href="([^"]*)">Undo these', page.text)[0]
-    assert "Undid the changes to 200 links." in text_of(await confirm(browser, await browser.get(html.unescape(undo))))
+    assert "Undid the changes to 120 links." in text_of(await confirm(browser, await browser.get(html.unescape(undo))))
     assert (await links.service.get(ADMIN, "link007")).target == EVIL
-    assert "disabled these links /link199 undone" in text_of(await browser.get("/ui/activity?name=ci"))
+    assert "disabled these links /link119 undone" in text_of(await browser.get("/ui/activity?name=ci"))
 
 
 async def test_a_row_does_not_attribute_a_later_target_to_the_creator(
@@ -48,6 +49,12 @@ async def test_a_row_does_not_attribute_a_later_target_to_the_creator(
     await links.service.update(INTRUDER, "link003", Change(EVIL), NO_HOSTS)
     text = text_of(await browser.get("/ui/activity?name=admin"))
     assert "/link003 Now leads to evil.example/ /link002 → example.com/" in text
+
+
+async def test_a_target_after_expiry_is_shown_for_new_links(browser: httpx.AsyncClient, links: Links) -> None:
+    await links.service.create_many(INTRUDER, [NewLink(GOOD, expired_url=EVIL)] * 4, NO_HOSTS)
+    for query, count in (("", 3), ("?each=1", 4)):
+        assert text_of(await browser.get(f"/ui/activity{query}")).count(f"Target after expiry: {EVIL}") == count
 
 
 async def test_an_entry_is_not_combined_with_much_later_ones(
@@ -65,7 +72,7 @@ async def test_the_links_of_a_row_can_be_shown_one_by_one(
 ) -> None:
     await create(links, clock, *CODES[:30])
     await links.service.update(INTRUDER, "link007", Change(EVIL), NO_HOSTS)
-    first = await browser.get(follow(await browser.get("/ui/activity"), "Show all"))
+    first = await browser.get(follow(await browser.get("/ui/activity"), "Show each one"))
     second = await browser.get(follow(first, "Earlier changes"))
     assert re.findall(r"(link\d+) admin created", text_of(first) + text_of(second)) == CODES[:30][::-1]
     assert "changed the target" not in first.text
@@ -85,12 +92,12 @@ async def test_changes_of_urls_are_never_combined(
 async def test_a_row_that_continues_on_the_next_page_says_so(
     browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(activity_rows, "_MAX_ENTRIES", 100)
+    monkeypatch.setattr(activity_rows, "_MAX_ENTRIES", 60)
     await create(links, clock, *CODES)
     first = await browser.get("/ui/activity")
     second = await browser.get(follow(first, "Earlier changes"))
-    assert "At least 100 links" in text_of(first)
-    assert "10:00:00 100 links" in text_of(second) and "Earlier changes" not in second.text
+    assert "At least 60 links" in text_of(first)
+    assert "10:00:00 60 links" in text_of(second) and "Earlier changes" not in second.text
 
 
 @pytest.mark.parametrize("seed", range(3))

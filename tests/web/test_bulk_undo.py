@@ -483,13 +483,99 @@ async def test_only_admins_can_undo(browser: httpx.AsyncClient, people: People, 
 
 @pytest.mark.parametrize("name", ["key ci", ANA])
 async def test_after_revoking_access_the_preview_is_shown_again(
-    browser: httpx.AsyncClient, people: People, clock: Clock, name: str
+    browser: httpx.AsyncClient, links: Links, people: People, clock: Clock, name: str
 ) -> None:
+    assert "no longer works" not in (await preview(browser, clock(), name)).text
     await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
     await people.invite(ADMIN, ANA, Role.EDITOR)
+    await create(links, clock, "cat", by=INTRUDER)
     page = await preview(browser, clock(), name)
     question = await press(browser, page, "Remove this person" if name == ANA else "Revoke this key")
     assert (await browser.get(follow(question, "Cancel"))).url == page.url
     fields = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', question.text))
     after = await browser.post(question.url, data={**fields, "confirmed": "yes"}, follow_redirects=True)
     assert after.url == page.url and "still has access" not in after.text
+    assert ("This key no longer works." in after.text) == (name != ANA)
+
+
+async def test_the_preview_says_what_will_happen_to_each_link(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, "off", "gone", "old", "refused")
+    await links.service.delete(ADMIN, "old")
+    await links.service.update(ADMIN, "refused", Change(str(browser.base_url.join("/off"))), NO_HOSTS)
+    clock.advance(minutes=1)
+    await links.service.update(INTRUDER, "off", Change(enabled=False), NO_HOSTS)
+    await links.service.update(INTRUDER, "refused", Change(EVIL, enabled=False), NO_HOSTS)
+    await links.service.delete(INTRUDER, "gone")
+    await links.service.restore(INTRUDER, "old", NO_CHANGE, NO_HOSTS)
+    await links.service.create(INTRUDER, NewLink(EVIL, "new"), NO_HOSTS)
+    page = await preview(browser, clock())
+    assert dict(re.findall(r":00 (\w+) .*? (Will be [a-z ]+\.|Check it afterwards)", text_of(page))) == {
+        "off": "Will be enabled.",
+        "gone": "Will be restored.",
+        "old": "Will be deleted again.",
+        "new": "Will be disabled.",
+        "refused": "Check it afterwards",
+    }
+    await confirm(browser, page)
+    assert sorted(await found(browser, state="active")) == ["gone", "off"]
+    changes = (await links.service.history(ADMIN, "refused", 10)).changes
+    assert all(change.fields.get("enabled") != (False, True) for change in changes), "it was enabled for a moment"
+
+
+async def test_a_link_is_not_enabled_while_it_has_the_url_of_a_second_key(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since, second = await create(links, clock, "bank"), replace(INTRUDER, name="key second")
+    await links.service.update(INTRUDER, "bank", Change(enabled=False), NO_HOSTS)
+    await links.service.update(second, "bank", Change(EVIL), NO_HOSTS)
+    assert f"bank disabled Target: {EVIL}" in text_of(await confirm(browser, await preview(browser, since)))
+    for principal in (second, INTRUDER):
+        await confirm(browser, await preview(browser, since, principal.name))
+    link = await links.service.get(ADMIN, "bank")
+    assert (link.target, link.enabled) == (GOOD, True)
+
+
+async def test_a_new_link_that_is_deleted_during_a_step_is_listed(links: Links, clock: Clock) -> None:
+    scope, undo = UndoScope(INTRUDER.name, clock(), ADMIN), BulkUndo(links.service, clock)
+    await create(links, clock, "prize", "other", by=INTRUDER)
+    step = await undo.plan_step(scope)
+    await links.service.delete(INTRUDER, "prize")
+    assert [plan.link.code for plan in await undo.apply(scope, step, NO_HOSTS)] == ["prize"]
+
+
+@pytest.mark.parametrize("is_new", [False, True])
+@pytest.mark.parametrize("stop", ["enabled", "deleted_at", "starts_at", "expires_at"])
+async def test_a_stopped_link_with_the_url_of_a_second_key_is_listed_instead_of_started(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, stop: str, is_new: bool
+) -> None:
+    since, second = await create(links, clock, *([] if is_new else ["bank"])), replace(INTRUDER, name="key second")
+    if is_new:
+        await links.service.create(second, NewLink(EVIL, "bank"), NO_HOSTS)
+    else:
+        await links.service.update(second, "bank", Change(EVIL), NO_HOSTS)
+    changes = {
+        "enabled": Change(enabled=False),
+        "starts_at": Change(starts_at=since + timedelta(days=9)),
+        "expires_at": Change(expires_at=since + timedelta(seconds=1)),
+    }
+    if stop in changes:
+        await links.service.update(INTRUDER, "bank", changes[stop], NO_HOSTS)
+    else:
+        await links.service.delete(INTRUDER, "bank")
+    clock.advance(minutes=1)
+    assert f"Target: {EVIL}" in text_of(await confirm(browser, await preview(browser, since)))
+    assert await found(browser, state="active") == []
+
+
+async def test_a_link_is_not_enabled_before_it_is_deleted_again(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, "cat")
+    await links.service.delete(ADMIN, "cat")
+    clock.advance(minutes=1)
+    await links.service.restore(INTRUDER, "cat", Change(enabled=False), NO_HOSTS)
+    await confirm(browser, await preview(browser, clock()))
+    link = (await links.service.get_many(ADMIN, ["cat"]))["cat"]
+    assert link.is_deleted and not link.enabled

@@ -32,6 +32,8 @@ def test_a_line_has_a_point_for_each_count() -> None:
 def test_labels_are_below_evenly_spaced_points() -> None:
     assert label_positions(2) == {0: 25, 1: 75}
     assert list(label_positions(7)) == list(range(7))
+    assert list(label_positions(12)) == [1, 3, 5, 7, 9, 11]
+    assert max(label_positions(90)) == 83
     assert list(label_positions(30)) == [2, 7, 12, 17, 22, 27]
     for count in range(2, 101):
         percents = label_positions(count).values()

@@ -198,3 +198,12 @@ async def test_a_similar_link_keeps_the_target_after_expiry(browser: httpx.Async
     for path in ("/ui?created=cat", "/ui/links/cat"):
         assert "Target after expiry: https://example.org/shop" in text_of(await browser.get(path))
     assert 'value="https://example.org/shop"' in (await browser.get("/ui?like=cat")).text
+
+
+@pytest.mark.parametrize(("query", "opened"), [("", "Title, tags, expiry"), ("?utm_source=radio", "Campaign (UTM)")])
+async def test_the_form_for_a_similar_link_opens_one_section(
+    browser: httpx.AsyncClient, query: str, opened: str
+) -> None:
+    await shorten(browser, f"https://example.com/{query}", code="cat", title="Cat")
+    page = await browser.get("/ui?like=cat")
+    assert re.findall(r"<details[^>]* open>\s*<summary>([^<]*)", page.text) == [opened]

@@ -26,8 +26,10 @@ async def test_the_page_of_a_link_shows_its_clicks(
     await stats.record([access_event("cat", number, clock.at, visitor=str(number)) for number in range(3)])
     page = await browser.get("/ui/links/cat")
     assert figures(page)["Clicks by people"] == "3"
-    assert re.search(r'class="dot" d="M[\d.]+ 25h.001"', page.text), "the graph has the scale 0 to 4"
+    assert re.search(r'class="bars current" d="M[\d.]+ 100v-75h', page.text), "a bar on a scale from 0 to 4"
     assert "Total clicks 3 " in text_of(await browser.get("/ui"))
+    await stats.record([access_event("cat", number, clock.at) for number in range(3, 6)])
+    assert re.search(r'class="dot" d="M[\d.]+ 0h.001"', (await browser.get("/ui/links/cat")).text), "a line"
 
 
 async def test_bots_are_counted_apart(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:

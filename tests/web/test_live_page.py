@@ -30,7 +30,7 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
     await stats.record([access_event("cat", number, clock.at) for number in range(3)])
     page = text_of(await browser.get("/ui/live"))
-    assert "counted as they arrive" in page and "including bots3" in page
+    assert "Counting is up to date" in page and "including bots3" in page
     assert "Redirected 3 Waiting to be counted 0 Counted 3 Redis ok" in page
 
     assert "data-problem" not in (await browser.get("/ui/live")).text
@@ -41,7 +41,7 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     monkeypatch.setattr(stats, "days", fail)
     page = text_of(await browser.get("/ui/live"))
     assert "Redirected unknown Waiting to be counted unknown Counted 3 Redis ok" in page
-    assert "counted as they arrive" not in page
+    assert "Counting is up to date" not in page
     assert "Latest clicks No links can be shown" in page
     assert " open data-problem" in (await browser.get("/ui/live")).text
     assert "The counts cannot be read at the moment. These are from" in page

@@ -102,7 +102,10 @@ def _explain_failure(subject: str, problem: Exception, *, in_cluster: bool) -> F
     match problem:
         case socket.gaierror():
             description = Message("this server cannot resolve its host name, so short links may not work for visitors")
-            advice = Message("Create a DNS record that leads to this machine.")
+            advice = Message(
+                "Create a DNS record that leads to this machine. "
+                "If the name works in your browser, test it from another network too."
+            )
             return error(subject, description, advice)
         case ssl.SSLCertVerificationError():
             advice = Message("Renew it. If that fails, the log of the proxy or of certbot has the reason.")

@@ -17,7 +17,7 @@ from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.history import ActivityFilter, ChangeCursor, LinkChange, LinkHistory
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.reversal import URL_FIELDS, find_invalid_fields, parse_value
+from urlshortener.links.reversal import DATE_FIELDS, URL_FIELDS, find_invalid_fields, parse_value
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 
@@ -51,7 +51,7 @@ class UndoPlan:
     fields: Mapping[str, tuple[Any, Any]] = field(default_factory=dict)  # earlier and current values, as in LinkChange
     is_new: bool = False  # whether the author has created the link within the scope
     needs_review: bool = False  # whether a part cannot be undone automatically
-    may_be_hijacked: bool = False  # even after the undo; this needs a review
+    may_be_hijacked: bool = False  # whether the link may still be hijacked afterwards; this needs a review
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,14 +80,20 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
         return None if is_repaired else UndoPlan(link, first, {"enabled": False}, needs_review=True)
     edits = _edits_by_field(changes)
     fields = _net_changes(link, edits, scope)
-    may_be_hijacked = any(_is_untrusted(edits[name, ""], scope) for name in URL_FIELDS if (name, "") in edits)
+    url_edits = [edits[name, ""] for name in URL_FIELDS if (name, "") in edits]
+    may_be_hijacked = any(_is_untrusted(each, scope) for each in url_edits)
     if link.is_deleted and "deleted_at" not in fields:  # it cannot be changed, but somebody may restore it later
         is_hijacked = may_be_hijacked or URL_FIELDS & fields.keys()
-        has_deleted_edits = _is_deleted_by(scope.author, changes) and _is_used_by_others(changes, scope)
-        return UndoPlan(link, first, {}, fields, needs_review=True) if is_hijacked or has_deleted_edits else None
+        is_deleted_while_in_use = _is_deleted_by(scope.author, changes) and _is_used_by_others(changes, scope)
+        return UndoPlan(link, first, {}, fields, needs_review=True) if is_hijacked or is_deleted_while_in_use else None
     is_in_use = "deleted_at" in fields and not link.is_deleted and _is_used_by_others(changes, scope)
     if is_in_use:  # deleting it again would discard the work of somebody else
         del fields["deleted_at"]
+    if may_be_hijacked or _has_url_of_third_party(history, url_edits, scope):
+        is_held_back = _remove_activating(fields, link) or link.is_deleted  # a second stolen key may have set its URL
+        may_be_hijacked = may_be_hijacked or is_held_back
+    if "deleted_at" in fields and not link.is_deleted and not link.enabled:
+        fields.pop("enabled", None)  # it would redirect until it is deleted again
     values = {name: parse_value(name, old) for name, (old, _) in fields.items() if name != "deleted_at"}
     invalid = find_invalid_fields(values, link, now)
     valid = {name: value for name, value in values.items() if name not in invalid}
@@ -96,13 +102,22 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
     return plan if fields or needs_review else None
 
 
+def _remove_activating(fields: dict[str, tuple[Any, Any]], link: Link) -> bool:
+    """Remove the fields whose earlier values could make a link redirect again. Return whether there were any."""
+    names = fields.keys() & (DATE_FIELDS if link.enabled else (*DATE_FIELDS, "enabled"))
+    for name in names:
+        del fields[name]
+    return bool(names)
+
+
 def _plan_for_new_link(link: Link, changes: Sequence[LinkChange], scope: UndoScope) -> UndoPlan | None:
     if not link.enabled or _is_approved(changes, scope):
         return None
     if not link.is_deleted:
         return UndoPlan(link, link.created_at, {}, is_new=True)
-    # It cannot be disabled, and somebody may restore it together with the other links that the author has deleted.
-    return UndoPlan(link, link.created_at, {}, needs_review=True) if _is_deleted_by(scope.author, changes) else None
+    # It cannot be disabled, and somebody may restore it together with other links.
+    is_checked = scope.author != scope.admin.name and _is_deleted_by(scope.admin.name, changes)
+    return None if is_checked else UndoPlan(link, link.created_at, {}, needs_review=True)
 
 
 def _is_deleted_by(name: str, changes: Sequence[LinkChange]) -> bool:
@@ -153,6 +168,15 @@ def _is_untrusted(edits: Sequence[_Edit], scope: UndoScope) -> bool:
     introduced = {edit.new for edit in edits if edit.by == scope.author} - {edits[0].old}
     is_later = final in dropwhile(lambda edit: edit.by != scope.author, kept)
     return final.by != scope.admin.name and final.new != edits[0].old and (is_later or final.new in introduced)
+
+
+def _has_url_of_third_party(history: LinkHistory, url_edits: Sequence[Sequence[_Edit]], scope: UndoScope) -> bool:
+    """Whether the undo leaves a URL that was set within the scope, by neither the admin nor an undo."""
+    names = [history.created_by or ""] if history.created_at >= scope.since else []
+    for edits in url_edits:
+        final = _last_by_others(_without_reverted(edits, scope, is_url=True), scope.author)
+        names += [final.by] if final.new != edits[0].old else []
+    return any(name != scope.admin.name and not name.startswith(_UNDO_PREFIX) for name in names)
 
 
 def _last_by_others(edits: Sequence[_Edit], author: str) -> _Edit:
@@ -245,16 +269,35 @@ class BulkUndo:
             history = replace(page, changes=[*history.changes, *page.changes])
         return history
 
+    def mark_refused(self, step: UndoStep, own_hosts: OwnHosts) -> UndoStep:
+        """For a preview, mark the plans with an earlier value that is no longer allowed, such as a blocked domain."""
+        plans = [
+            plan if self._links.is_valid(Change(**plan.values), own_hosts) else replace(plan, needs_review=True)
+            for plan in step.plans
+        ]
+        return replace(step, plans=plans)
+
     async def apply(self, scope: UndoScope, step: UndoStep, own_hosts: OwnHosts) -> Sequence[UndoPlan]:
         """Change the links of a step. Return the plans of those that need a review.
 
         An earlier value may be refused, such as a blocked domain. If it is a URL, the link is disabled instead.
         """
         admin = replace(scope.admin, name=_UNDO_PREFIX + scope.admin.name)
-        if new := [plan.link.code for plan in step.plans if plan.is_new]:
-            await self._links.change_many(admin, new, BulkChange(enabled=False), own_hosts)
+        not_disabled = await self._disable_new(admin, [plan for plan in step.plans if plan.is_new], own_hosts)
         outcomes = [await self._undo_link(scope, admin, plan, own_hosts) for plan in step.plans if not plan.is_new]
-        return list(filter(None, outcomes))
+        return [*not_disabled, *filter(None, outcomes)]
+
+    async def _disable_new(
+        self, admin: Principal, plans: Sequence[UndoPlan], own_hosts: OwnHosts
+    ) -> Sequence[UndoPlan]:
+        """Disable new links. Return the plans of those that were skipped because they have just been deleted."""
+        if not (codes := [plan.link.code for plan in plans]):
+            return []
+        changed = await self._links.change_many(admin, codes, BulkChange(enabled=False), own_hosts)
+        if changed.count == len(codes):
+            return []
+        enabled = {code for code, link in (await self._links.get_many(admin, codes)).items() if link.enabled}
+        return [replace(plan, may_be_hijacked=True) for plan in plans if plan.link.code in enabled]
 
     async def _undo_link(
         self, scope: UndoScope, admin: Principal, plan: UndoPlan, own_hosts: OwnHosts
@@ -296,10 +339,16 @@ class BulkUndo:
         update = partial(self._links.update, admin, link.code, own_hosts=own_hosts)
         if changed := await _unless_refused(update(Change(**values), version=link.version)):
             return changed
-        for name, value in values.items():
+        remaining = dict(values)
+        for name in sorted(URL_FIELDS & values.keys()):  # first, so that a hijacked link is never enabled
+            if changed := await _unless_refused(update(Change(**{name: values[name]}), version=link.version)):
+                link = changed
+            else:
+                link = await update(Change(enabled=False), version=link.version)
+                remaining.pop("enabled", None)
+            del remaining[name]
+        for name, value in remaining.items():
             link = await _unless_refused(update(Change(**{name: value}), version=link.version)) or link
-        if any(getattr(link, name) != values[name] for name in URL_FIELDS & values.keys()):
-            return await update(Change(enabled=False), version=link.version)
         return link
 
 

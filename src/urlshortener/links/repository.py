@@ -84,7 +84,7 @@ class LinkRepository(Protocol):
         """Change a link and notify every listener. Return None if the link does not exist or was deleted.
 
         With a `version`, this method, `delete` and `restore` raise LinkChanged if the link has another version, or
-        is not in the required state.
+        if it is deleted (for `restore`: not deleted).
         """
         ...
 

@@ -14,9 +14,9 @@ from urlshortener.links.link import NO_CHANGE, Change, Link
 from urlshortener.links.tags import MAX_TAGS
 
 URL_FIELDS = frozenset({"target", "expired_url"})
+DATE_FIELDS = ("starts_at", "expires_at")
 
 _FIELDS = frozenset(field.name for field in fields(Change))
-_DATES = ("starts_at", "expires_at")
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +83,7 @@ def _is_in_effect(change: LinkChange, name: str, link: Link, history: LinkHistor
 
 def parse_value(name: str, value: Any) -> Any:
     """Convert a value in a LinkChange to the type of its field."""
-    return datetime.fromisoformat(value) if value and name in _DATES else value
+    return datetime.fromisoformat(value) if value and name in DATE_FIELDS else value
 
 
 def _is_old_url_trusted(change: LinkChange, name: str, history: LinkHistory | None) -> bool:
@@ -100,9 +100,9 @@ def _is_old_url_trusted(change: LinkChange, name: str, history: LinkHistory | No
 
 def find_invalid_fields(values: Mapping[str, Any], link: Link, now: datetime) -> set[str]:
     """Return the fields with invalid values: too many tags, or an end that has passed or is before the start."""
-    start, end = (values.get(name, getattr(link, name)) for name in _DATES)
+    start, end = (values.get(name, getattr(link, name)) for name in DATE_FIELDS)
     has_passed = values.get("expires_at") and end <= now
-    dates = values.keys() & _DATES if has_passed or (start and end and start >= end) else set()
+    dates = values.keys() & DATE_FIELDS if has_passed or (start and end and start >= end) else set()
     return dates | {"tags"} if len(values.get("tags", ())) > MAX_TAGS else dates
 
 

@@ -182,6 +182,14 @@ class LinkService:
             raise _not_found()
         return link
 
+    def is_valid(self, change: Change, own_hosts: OwnHosts) -> bool:
+        """Return whether each value of a change is allowed on its own."""
+        try:
+            self._validator.check_change(change, own_hosts, self._now())
+        except InvalidRequest:
+            return False
+        return True
+
     async def delete(self, principal: Principal, code: str, *, version: int | None = None) -> None:
         """Delete a link. Its code is never reused. Raises NotFound."""
         principal.require(Role.EDITOR)

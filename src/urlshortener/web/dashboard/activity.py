@@ -84,10 +84,9 @@ class ActivityPage:
             histories=await self._links.histories(principal, single_codes, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
-            is_key=name.startswith(KEY_NAME_PREFIX),
             is_first_page=before is None,
             shows_each="each" in request.query_params,
-            url_for=_url,
+            activity_page_url=_url,
             describe=describe,
             zone=reader_zone(request),
         )

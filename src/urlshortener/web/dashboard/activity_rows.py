@@ -12,7 +12,7 @@ from urlshortener.web.dashboard.change_descriptions import count_that_fit
 _ROWS_ON_A_PAGE = 20
 _NAMED_LINKS = 3  # in a combined row; entries are only combined if there are more links than this
 _MAX_PAUSE = timedelta(minutes=2)  # between two entries of a row
-_MAX_ENTRIES = 500  # on a page; reading more would make it slow
+_MAX_ENTRIES = 250  # on a page; this limits its time and its memory, because an entry can need 100 kB
 
 _CREATED = Message("created these links")
 # Changes of a URL are never combined, because each of them may be a hijack.
@@ -66,10 +66,14 @@ class ActivityRows:
 
 
 async def read_rows(read: ReadEntries, before: ChangeCursor | None, zone: tzinfo, *, shows_each: bool) -> ActivityRows:
-    """Read the rows of one page. `zone` is the time zone in which days begin. `shows_each` combines nothing."""
-    for limit in (_ROWS_ON_A_PAGE, _MAX_ENTRIES):  # most pages need only the first attempt
-        found = await read(limit + 1, before)
-        entries, has_more = found[:limit], len(found) > limit
+    """Read the rows of one page. `zone` is the time zone in which days begin.
+
+    With `shows_each`, every entry has its own row.
+    """
+    entries: list[ActivityEntry] = []
+    for limit in (_ROWS_ON_A_PAGE, _MAX_ENTRIES - _ROWS_ON_A_PAGE):  # most pages need only the first read
+        found = await read(limit + 1, entries[-1].cursor if entries else before)
+        entries, has_more = [*entries, *found[:limit]], len(found) > limit
         rows = [ActivityRow([entry]) for entry in entries] if shows_each else _combine(entries, zone)
         if not has_more or len(rows) == _ROWS_ON_A_PAGE:
             break

@@ -59,7 +59,7 @@ def label_positions(count: int) -> Mapping[int, float]:
     """
     step = math.ceil(count / _MAX_LABELS)
     margin = (step - 1) // 2
-    points = range(count - 1 - margin, margin - 1, -step)  # from the end, so that the latest days have a label
+    points = range(count - 1 - margin, margin - 1, -step)  # backwards, so that the last label is near the end
     return {point: round(100 * (point + 0.5) / count, 1) for point in reversed(points)}
 
 

@@ -29,6 +29,7 @@ from urlshortener.web.translation import DAY_AND_MONTH, format_percent, format_r
 _DAY = timedelta(days=1)
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 _MAX_POINTS = 100
+_MAX_SCALE_FOR_BARS = 4  # in clicks
 _MAX_LINKS_FOR_ALL_TIME = 100  # larger tags show this number only in the period "All time", to keep the others fast
 _MAX_SECONDS = 3.0  # after this time, the page is shown without numbers, and loads them later
 _TOO_OLD = Message("Clicks from this period can no longer be filtered. Choose later dates.")
@@ -73,6 +74,11 @@ class Clicks:
         return self.first_single_day is not None
 
     @property
+    def has_bars(self) -> bool:
+        """Whether the graph has bars. A line would mislead for a few months, and be hard to read for a few clicks."""
+        return self.has_only_months or self.scale <= _MAX_SCALE_FOR_BARS
+
+    @property
     def previous_total(self) -> int | None:
         return None if self.series.previous is None else sum(self.series.previous)
 
@@ -114,10 +120,11 @@ class Clicks:
         """
         complete, scale = self._complete_points, self.scale
         counts = [count for _, count in self.graph.buckets[: complete + 1]]
-        if self.has_only_months:  # a line through a few months would look like a running total
-            parts = {"bars": counts[:complete], "bars current": [0] * complete + counts[complete:]}
-            return {name: chart.bars(part, scale, gap=0.6) for name, part in parts.items()}
         previous = (self.graph.previous or [])[:complete]
+        if self.has_bars:
+            parts = {"bars": counts[:complete], "bars current": [0] * complete + counts[complete:]}
+            bars = {name: chart.bars(part, scale, gap=0.6) for name, part in parts.items()}
+            return {"bars earlier": chart.bars(previous, scale), **bars}
         return {
             "area": chart.area(counts, scale),
             "previous": chart.line(previous, scale) if self.previous_total else "",

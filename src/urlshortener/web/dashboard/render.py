@@ -17,6 +17,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Route
 
+from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
 from urlshortener.analytics.link_groups import MAX_LINKS
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.time_series import parse_zone
@@ -237,6 +238,7 @@ _TEMPLATES.globals |= {
     "link_url": link_url,
     "tag_url": tag_url,
     "activity_url": _activity_url,
+    "key_name_prefix": KEY_NAME_PREFIX,
     "undo_url": undo_url,
     "count_links": count_links,
     "calendar_periods": calendar_periods,

@@ -49,7 +49,7 @@ class _Progress:
     def after(self, step: UndoStep, review: Sequence[UndoPlan]) -> "_Progress":
         urgent = [plan.link.code for plan in review if plan.may_be_hijacked]
         others = [plan.link.code for plan in review if not plan.may_be_hijacked]
-        disabled = sum(plan.is_new for plan in step.plans)
+        disabled = sum(plan.is_new for plan in step.plans) - sum(plan.is_new for plan in review)
         return _Progress(
             self.disabled + disabled,
             self.undone + len(step.plans) - disabled - len(review),
@@ -95,7 +95,8 @@ class UndoPage:
                 preview_url=_url(scope),
             )
         cursor = parse_change_cursor(request.query_params.get("before", ""))
-        step = await self._undo.plan_step(scope, cursor)
+        own_hosts = self._public_url.own_hosts(request.scope)
+        step = self._undo.mark_refused(await self._undo.plan_step(scope, cursor), own_hosts)
         shown = step.plans[: min(_count_that_fit(step, scope), _MAX_SHOWN_PLANS)]
         older = step.cursors[shown[-1].link.code] if len(shown) < len(step.plans) else step.next
         before = ChangeCursor(scope.since, "", 0)

@@ -340,7 +340,7 @@ document.addEventListener("input", ({ target }) => {
   for (const name of ["aria-invalid", "aria-describedby"]) target.removeAttribute(name);
   target.nextElementSibling.style.visibility = "hidden"; // without moving the next rows
   if (document.querySelector(".cells [aria-invalid]")) return;
-  for (const outdated of document.querySelectorAll("#errors, [name=valid]")) outdated.style.visibility = "hidden";
+  for (const outdated of document.querySelectorAll("#errors, #error-count, [name=valid]")) outdated.style.visibility = "hidden";
 });
 
 // Links to a field focus it. Without a fragment in the URL, the browser also focuses fields with an error later.
