@@ -35,6 +35,13 @@ async def create(links: Links, clock: Clock, *codes: str, by: Principal = ADMIN)
     return clock()
 
 
+async def create_deleted(links: Links, clock: Clock, code: str) -> None:
+    """Create a link that the admin deleted a minute ago."""
+    await create(links, clock, code)
+    await links.service.delete(ADMIN, code)
+    clock.advance(minutes=1)
+
+
 async def preview(browser: httpx.AsyncClient, since: datetime, name: str = INTRUDER.name) -> httpx.Response:
     return await browser.get(UNDO, params={"name": name, "since": since.isoformat()})
 
@@ -328,9 +335,7 @@ async def test_every_link_that_needs_a_review_can_be_found(
 async def test_a_link_is_listed_if_the_intruder_has_deleted_it_and_it_stays_deleted(
     browser: httpx.AsyncClient, links: Links, clock: Clock, deleted_by: Principal, is_listed: bool
 ) -> None:
-    await create(links, clock, "cat")
-    await links.service.delete(ADMIN, "cat")
-    clock.advance(minutes=1)
+    await create_deleted(links, clock, "cat")
     await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
     await links.service.update(COLLEAGUE, "cat", Change(title="In use again"), NO_HOSTS)
     await links.service.create(INTRUDER, NewLink(EVIL, "prize"), NO_HOSTS)
@@ -410,9 +415,7 @@ async def test_enabling_many_links_before_the_undo_does_not_approve_them(
 async def test_a_restored_link_that_a_colleague_uses_is_listed_instead_of_deleted(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
-    await create(links, clock, "cat")
-    await links.service.delete(ADMIN, "cat")
-    clock.advance(minutes=1)
+    await create_deleted(links, clock, "cat")
     await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
     await links.service.update(COLLEAGUE, "cat", Change(expired_url=f"{GOOD}next"), NO_HOSTS)
     text = text_of(await confirm(browser, await preview(browser, clock())))
@@ -424,9 +427,7 @@ async def test_a_restored_link_that_a_colleague_uses_is_listed_instead_of_delete
 async def test_only_an_edit_by_somebody_else_keeps_a_restored_link(
     browser: httpx.AsyncClient, links: Links, clock: Clock, change: Change, is_kept: bool
 ) -> None:
-    await create(links, clock, "cat")
-    await links.service.delete(ADMIN, "cat")
-    clock.advance(minutes=1)
+    await create_deleted(links, clock, "cat")
     await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
     await links.service.update(ADMIN, "cat", change, NO_HOSTS)
     await links.service.delete(INTRUDER, "cat")
@@ -572,9 +573,7 @@ async def test_a_stopped_link_with_the_url_of_a_second_key_is_listed_instead_of_
 async def test_a_link_is_not_enabled_before_it_is_deleted_again(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
-    await create(links, clock, "cat")
-    await links.service.delete(ADMIN, "cat")
-    clock.advance(minutes=1)
+    await create_deleted(links, clock, "cat")
     await links.service.restore(INTRUDER, "cat", Change(enabled=False), NO_HOSTS)
     await confirm(browser, await preview(browser, clock()))
     link = (await links.service.get_many(ADMIN, ["cat"]))["cat"]

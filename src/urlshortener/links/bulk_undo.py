@@ -90,8 +90,10 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
     if is_in_use:  # deleting it again would discard the work of somebody else
         del fields["deleted_at"]
     if may_be_hijacked or _has_url_of_third_party(history, url_edits, scope):
-        is_held_back = _remove_activating(fields, link) or link.is_deleted  # a second stolen key may have set its URL
-        may_be_hijacked = may_be_hijacked or is_held_back
+        # A second stolen key may have set the URL, so the undo must not make the link redirect again.
+        activating = _activating_fields(link).intersection(fields)
+        fields = {name: values for name, values in fields.items() if name not in activating}
+        may_be_hijacked = may_be_hijacked or link.is_deleted or bool(activating)
     if "deleted_at" in fields and not link.is_deleted and not link.enabled:
         fields.pop("enabled", None)  # it would redirect until it is deleted again
     values = {name: parse_value(name, old) for name, (old, _) in fields.items() if name != "deleted_at"}
@@ -102,12 +104,9 @@ def plan_undo(link: Link, history: LinkHistory, scope: UndoScope, now: datetime)
     return plan if fields or needs_review else None
 
 
-def _remove_activating(fields: dict[str, tuple[Any, Any]], link: Link) -> bool:
-    """Remove the fields whose earlier values could make a link redirect again. Return whether there were any."""
-    names = fields.keys() & (DATE_FIELDS if link.enabled else (*DATE_FIELDS, "enabled"))
-    for name in names:
-        del fields[name]
-    return bool(names)
+def _activating_fields(link: Link) -> set[str]:
+    """Return the fields whose earlier values could make a link redirect again."""
+    return {*DATE_FIELDS} if link.enabled else {*DATE_FIELDS, "enabled"}
 
 
 def _plan_for_new_link(link: Link, changes: Sequence[LinkChange], scope: UndoScope) -> UndoPlan | None:
@@ -116,12 +115,12 @@ def _plan_for_new_link(link: Link, changes: Sequence[LinkChange], scope: UndoSco
     if not link.is_deleted:
         return UndoPlan(link, link.created_at, {}, is_new=True)
     # It cannot be disabled, and somebody may restore it together with other links.
-    is_checked = scope.author != scope.admin.name and _is_deleted_by(scope.admin.name, changes)
-    return None if is_checked else UndoPlan(link, link.created_at, {}, needs_review=True)
+    is_deleted_by_admin = scope.author != scope.admin.name and _is_deleted_by(scope.admin.name, changes)
+    return None if is_deleted_by_admin else UndoPlan(link, link.created_at, {}, needs_review=True)
 
 
 def _is_deleted_by(name: str, changes: Sequence[LinkChange]) -> bool:
-    """Whether this principal has deleted a link that is still deleted. Nothing can change it after its deletion."""
+    """Whether this principal deleted the link. The link must be deleted, so that the deletion is its last change."""
     return bool(changes) and changes[-1].changed_by == name
 
 

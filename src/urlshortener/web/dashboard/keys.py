@@ -53,7 +53,7 @@ class KeyPages:
         return await self._page(request, principal, {}, secret=secret, example=example)
 
     async def _revoke(self, principal: Principal, form: Mapping[str, str]) -> Response:
-        """If the form has the field `since`, return to the preview of an undo."""
+        """Revoke a key after a confirmation. If the form has the field `since`, return to the undo preview."""
         key_id, since = parse_id(form["revoke"]), form.get("since", "")
         key = next((key for key in await self._keys.list(principal) if key.id == key_id), None)
         preview_url = undo_url(key.principal_name, since) if key and since else ""

@@ -65,7 +65,7 @@ class PeoplePages:
         return await self._page(principal, {}, link, invited, invited_again=known.name if known else "")
 
     async def _remove(self, principal: Principal, form: Mapping[str, str]) -> Response:
-        """If the form has the field `since`, return to the preview of an undo."""
+        """Remove a person after a confirmation. If the form has the field `since`, return to the undo preview."""
         person_id, since = parse_id(form["remove"]), form.get("since", "")
         person = await self._find(principal, person_id)
         preview_url = undo_url(person.email, since) if person and since else ""

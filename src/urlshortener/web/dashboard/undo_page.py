@@ -112,6 +112,7 @@ class UndoPage:
             kept_links=await self._links.get_many(principal, [entry.code for entry in last_kept]),
             shown=shown,
             is_first_page=cursor is None,
+            has_activity=bool(step.cursors or last_kept),
             older_url=older and f"{_url(scope)}&{urlencode({'before': format_change_cursor(older)})}",
             describe=describe,
             zone=reader_zone(request),
