@@ -75,6 +75,7 @@ _DRIVERS = {
         "analytics.link_spaces",
         "analytics.tag_sums",
         "accounts.api_keys",
+        "accounts.history",
         "accounts.last_uses",
         "accounts.people",
         "accounts.sessions",

@@ -22,6 +22,7 @@ from starlette.types import ASGIApp
 
 from tests.analytics.accesses import access
 from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.history import AccountHistory
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.access_record import Access
@@ -366,6 +367,7 @@ async def visitor(
         ),
         sessions=sessions,
         api_keys=ApiKeys(sessions._database, clock),
+        account_history=AccountHistory(sessions._database),
         auth=ApiKeyAuth(API_KEY),
         public_url=origin,
         examine=examine,

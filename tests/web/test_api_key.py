@@ -24,6 +24,7 @@ from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.access_record import AccessReader
 from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.day_record import DayClicks
 from urlshortener.analytics.link_spaces import LinkSpaces
 from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
@@ -206,7 +207,7 @@ async def test_counts_of_all_links_include_only_the_space_of_the_key(
             assert (await client.get("/api/v1/analytics/%23:team/series")).status_code == 404
         assert summary["access_count"] == series["items"][-1]["count"] == sources["total"] == clicks
         assert ([link["code"] for link in top["items"]], top["total"]) == ([code], 1)
-    assert await analytics.explainer.count_today() == (3, 0)
+    assert await analytics.explainer.count_today() == (DayClicks(3), 0)
 
 
 async def test_the_key_is_not_read_from_the_query(app: Any) -> None:

@@ -314,7 +314,7 @@ async def test_the_page_of_all_links_shows_those_with_the_most_clicks(campaign: 
     page = await campaign.get("/ui/clicks?period=week&why=1")
     assert figures(page)["Clicks by people"] == "6"
     assert re.findall(r'href="/ui/links/(\w+)[^"]*">', page.text) == ["fox", "dog", "cat"]
-    assert "All clicks that have reached the analytics service are counted." in text_of(page)
+    assert "Counting is up to date." in text_of(page)
 
 
 async def test_among_many_links_a_link_enters_the_ranking_within_a_minute(

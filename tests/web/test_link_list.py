@@ -5,6 +5,7 @@ import csv
 import html
 import re
 from datetime import datetime, timedelta
+from unittest.mock import AsyncMock
 from zoneinfo import ZoneInfo
 
 import httpx
@@ -13,13 +14,17 @@ import pytest
 from tests.web.conftest import Clock, Links, access_event
 from tests.web.pages import created_code, found, shorten, text_of
 from tests.web.test_list_changes import change, hidden_fields
+from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.link_clicks import LinkClicks
+from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links.service import LinkService
 from urlshortener.principal import ADMIN
+from urlshortener.web import csv_export
 from urlshortener.web.dashboard import link_counts
 from urlshortener.web.dashboard.link_counts import LinkCounts, sparkline
 from urlshortener.web.dashboard.utm_parameters import add_parameters, split_parameters
@@ -153,6 +158,30 @@ async def test_many_links_lead_elsewhere_after_their_end(browser: httpx.AsyncCli
     assert (await ends())[0] is None
     own = await change(browser, action="set_expired_url", expired_url="http://s.example/ant", code="ant")
     assert "leads to this URL shortener itself" in text_of(own)
+
+
+async def test_the_export_has_the_same_clicks_as_the_list(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await stats.record([access_event("cat", 0, clock.at), access_event("cat", 1, clock.at, user_agent="curl/8.0")])
+    [row] = csv.DictReader((await browser.get("/ui/links.csv")).text.splitlines())
+    assert row["clicks"] == "1" and "Total clicks 1 " in text_of(await browser.get("/ui"))
+    assert datetime.fromisoformat(row["last_click_at"]) == clock.at
+
+
+async def test_the_export_uses_the_stored_clicks_while_analytics_is_down(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for code in ("cat", "dog"):
+        await shorten(browser, f"https://example.com/{code}", code=code)
+    await LinkClicks(sessions._database).save([LinkStats(code, 7, 0, 1, clock.at) for code in ("cat", "dog")])
+    get_many = AsyncMock(side_effect=StoreUnavailable("Redis does not answer."))
+    monkeypatch.setattr(AnalyticsService, "get_many", get_many)
+    monkeypatch.setattr(csv_export, "_LINKS_PER_PAGE", 1)
+    rows = csv.DictReader((await browser.get("/ui/links.csv")).text.splitlines())
+    assert [row["clicks"] for row in rows] == ["7", "7"]
+    assert get_many.await_count == 1, "each attempt could take a second"
 
 
 async def test_selected_links_are_downloaded_with_their_clicks(browser: httpx.AsyncClient) -> None:

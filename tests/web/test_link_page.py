@@ -115,7 +115,7 @@ async def test_the_page_explains_the_count_on_request(
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await follow(stats, clock, GERMAN)
-    explanation = "All clicks that have reached the analytics service are counted."
+    explanation = "Counting is up to date."
     page = (await browser.get("/ui/links/cat")).text
     assert explanation not in page
     assert "why=1" in page

@@ -30,7 +30,7 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
     await stats.record([access_event("cat", number, clock.at) for number in range(3)])
     page = text_of(await browser.get("/ui/live"))
-    assert "Counting is up to date" in page and "including bots3" in page
+    assert "Counting is up to date" in page and "Clicks today3" in page
     assert "Redirected 3 Waiting to be counted 0 Counted 3 Redis ok" in page
 
     assert "data-problem" not in (await browser.get("/ui/live")).text
@@ -98,9 +98,23 @@ async def test_the_page_names_the_links_that_were_just_clicked(
     assert "Last click14 minutes ago" in page and "/dog14 minutes ago" in page and "/dog1 " in page
     await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0")])
     page = text_of(await browser.get("/ui/live"))
-    assert "Last click /catjust now /dog14 minutes ago Most clicked today LinkClicks today /cat2 /dog1" in page
+    assert "Last click /catjust now /dog14 minutes ago Most clicked today LinkClicks today /cat1 /dog1" in page
     await browser.post("/ui/links/cat", data={"delete": "yes"})
     assert "/cat" not in text_of(await browser.get("/ui/live"))
+
+
+async def test_bots_are_shown_separately_as_on_the_other_pages(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    for code in ("cat", "dog"):
+        await shorten(browser, "https://example.com/", code=code, title=code)
+    earlier = clock.at - timedelta(hours=3)
+    await stats.record([access_event("cat", number, earlier, user_agent="curl/8.0") for number in range(5)])
+    await stats.record([access_event("dog", 5, clock.at)])
+    page = await browser.get("/ui/live")
+    assert "Clicks today1 Bots (not included)5" in text_of(page) and "Counted 6" in text_of(page)
+    assert text_of(page).partition("Most clicked today")[2].startswith(" LinkClicks today /dog1 Update")
+    assert re.findall(r"M(\d+)\.", page.text.partition("card today")[2].partition("</svg>")[0]) == ["23"]
 
 
 async def test_the_last_click_is_shown_even_if_it_was_before_today(

@@ -12,9 +12,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID, uuid4
 
-from sqlalchemy import Executable, insert, select, update
+from sqlalchemy import ColumnElement, Executable, and_, insert, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from urlshortener.accounts.history import AccountChange, Action, record
 from urlshortener.accounts.last_uses import LastUses
 from urlshortener.clock import limit_time
 from urlshortener.database.base import Database, RowRefused, columns_of
@@ -69,7 +70,8 @@ class _KnownKey:
 class ApiKeys:
     """Creates, finds and revokes API keys. Each key belongs to the space of the principal who created it.
 
-    Every method raises StoreUnavailable or OutcomeUnknown if the database does not answer within a few seconds.
+    Changes are stored in the AccountHistory. Every method raises StoreUnavailable or OutcomeUnknown if the database
+    does not answer within a few seconds.
     """
 
     def __init__(
@@ -98,9 +100,11 @@ class ApiKeys:
         ending = secret[-_ENDING_LENGTH:]
         key = ApiKey(uuid4(), name, role, now, principal.name, expires_at, None, None, principal.space, ending)
         row = {**dataclasses.asdict(key), "digest": _digest(secret)}
+        change = AccountChange(now, principal.name, Action.KEY_CREATED, key.principal_name, role, key.space)
 
         async def work(connection: AsyncConnection) -> None:
             await connection.execute(insert(api_keys).values(row))
+            await record(connection, self._database, change)
 
         try:
             await self._database.write(work)
@@ -132,21 +136,37 @@ class ApiKeys:
 
         Return the key, or None if there is no such key. Raises Forbidden.
         """
-        return await self._update(principal, id_, role=role.value)
+        principal.require(Role.ADMIN)
+        now, is_selected = self._now(), _is_not_revoked(id_, principal.space)
+        statement = update(api_keys).where(is_selected, api_keys.c.role != role.value).values(role=role.value)
+
+        async def work(connection: AsyncConnection) -> Sequence[ApiKey]:
+            for name in await connection.scalars(statement.returning(api_keys.c.name)):
+                account = KEY_NAME_PREFIX + name
+                change = AccountChange(now, principal.name, Action.ROLE_CHANGED, account, role, principal.space)
+                await record(connection, self._database, change)
+            return await _read_keys(connection, select(*columns_of(ApiKey, api_keys)).where(is_selected))
+
+        return next(iter(await self._database.write(work)), None)
 
     async def revoke(self, principal: Principal, id_: UUID) -> bool:
         """Revoke a key of the principal's space. It stops working within a second.
 
         Return False if there is no such key. Raises Forbidden.
         """
-        return await self._update(principal, id_, revoked_at=self._now()) is not None
-
-    async def _update(self, principal: Principal, id_: UUID, **values: object) -> ApiKey | None:
         principal.require(Role.ADMIN)
-        is_valid = (api_keys.c.id == id_, api_keys.c.space == principal.space, api_keys.c.revoked_at.is_(None))
-        statement = update(api_keys).where(*is_valid).values(values).returning(*columns_of(ApiKey, api_keys))
-        keys = await self._database.write(lambda connection: _read_keys(connection, statement))
-        return keys[0] if keys else None
+        now = self._now()
+        statement = update(api_keys).where(_is_not_revoked(id_, principal.space)).values(revoked_at=now)
+
+        async def work(connection: AsyncConnection) -> bool:
+            name = await connection.scalar(statement.returning(api_keys.c.name))
+            if name is not None:
+                account = KEY_NAME_PREFIX + name
+                change = AccountChange(now, principal.name, Action.KEY_REVOKED, account, space=principal.space)
+                await record(connection, self._database, change)
+            return name is not None
+
+        return await self._database.write(work)
 
     async def find(self, secret: str, *, is_read: bool = False) -> Principal | None:
         """Return the holder of a key, or None if the key does not exist, has expired or was revoked.
@@ -208,6 +228,10 @@ class ApiKeys:
         statement = select(*columns_of(ApiKey, api_keys)).where(api_keys.c.digest == digest)
         found = await self._database.read(lambda connection: _read_keys(connection, statement))
         return _KnownKey(found[0], started_at) if found else None
+
+
+def _is_not_revoked(id_: UUID, space: str) -> ColumnElement[bool]:
+    return and_(api_keys.c.id == id_, api_keys.c.space == space, api_keys.c.revoked_at.is_(None))
 
 
 async def _read_keys(connection: AsyncConnection, statement: Executable) -> Sequence[ApiKey]:

@@ -2,13 +2,14 @@
 
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from uuid import UUID, uuid4
 
 from sqlalchemy import ColumnElement, and_, delete, exists, insert, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from urlshortener.accounts.history import AccountChange, Action, record
 from urlshortener.accounts.passwords import hash_password, is_correct
 from urlshortener.accounts.sessions import VerifiedPassword, digest_of, new_token
 from urlshortener.database.base import Database
@@ -39,7 +40,8 @@ class Person:
 class People:
     """Invites, finds and removes the members of the first space, which is the only one that the pages show.
 
-    Every method raises StoreUnavailable or OutcomeUnknown if the database does not answer within a few seconds.
+    Changes are stored in the AccountHistory. Every method raises StoreUnavailable or OutcomeUnknown if the database
+    does not answer within a few seconds.
     """
 
     def __init__(self, database: Database, now: Callable[[], datetime]) -> None:
@@ -68,14 +70,19 @@ class People:
         else:
             add_role = add_role.on_conflict_do_update(index_elements=key, set_={"role": role.value})
         invitation = {"digest": digest_of(token), "created_at": now, "expires_at": now + INVITATION_LIFETIME}
+        change = AccountChange(now, principal.name, Action.INVITED, email)
 
         async def work(connection: AsyncConnection) -> None:
+            is_known = bool(await _read_members(connection, people.c.email == email))
             await connection.execute(add_person, self._database.parameters([person]))
             id_ = (await connection.execute(select(people.c.id).where(people.c.email == email))).scalar_one()
             member = {"space": FIRST_SPACE, "person_id": id_, "role": (role or Role.EDITOR).value}
             await connection.execute(add_role, self._database.parameters([member]))
             await connection.execute(delete(sessions).where(sessions.c.person_id == id_, _IS_UNUSED))
             await connection.execute(insert(sessions).values(**invitation, person_id=id_))
+            [invited] = await _read_members(connection, people.c.id == id_)
+            action = Action.INVITED_AGAIN if is_known else Action.INVITED
+            await record(connection, self._database, replace(change, action=action, role=invited.role))
 
         await self._database.write(work)
         return token
@@ -96,16 +103,18 @@ class People:
         the password is too short.
         """
         _check_length(password)
-        if await self.find_invited(token) is None:
+        if (email := await self.find_invited(token)) is None:
             return None
         password_hash = await hash_password(password)
         use = delete(sessions).where(*self._is_invitation(token)).returning(sessions.c.person_id)
+        change = AccountChange(self._now(), email, Action.PASSWORD_SET, email)
 
         async def work(connection: AsyncConnection) -> UUID | None:
             id_: UUID | None = (await connection.execute(use)).scalar_one_or_none()
             if id_ is not None:
                 await connection.execute(update(people).where(people.c.id == id_).values(password_hash=password_hash))
                 await connection.execute(delete(sessions).where(sessions.c.person_id == id_))
+                await record(connection, self._database, change)
             return id_
 
         return await self._database.write(work)
@@ -122,12 +131,14 @@ class People:
         new_hash = await hash_password(new)
         # Do not overwrite a password that was set in the meantime. A repeated transaction may find the new hash.
         is_unchanged = people.c.email == principal.name, people.c.password_hash.in_((old_hash, new_hash))
-        change = update(people).where(*is_unchanged).values(password_hash=new_hash).returning(people.c.id)
+        statement = update(people).where(*is_unchanged).values(password_hash=new_hash).returning(people.c.id)
+        change = AccountChange(self._now(), principal.name, Action.PASSWORD_SET, principal.name)
 
         async def work(connection: AsyncConnection) -> bool:
-            id_ = (await connection.execute(change)).scalar_one_or_none()
+            id_ = (await connection.execute(statement)).scalar_one_or_none()
             if id_ is not None:
                 await connection.execute(delete(sessions).where(sessions.c.person_id == id_))
+                await record(connection, self._database, change)
             return id_ is not None
 
         return await self._database.write(work)
@@ -181,10 +192,15 @@ class People:
         """Change a person's role, also for their current sessions. Return the person. Raises Forbidden or NotFound."""
         _require_admin(principal)
         statement = update(memberships).where(memberships.c.person_id == id_, memberships.c.space == FIRST_SPACE)
+        statement = statement.where(memberships.c.role != role.value).values(role=role.value)
 
         async def work(connection: AsyncConnection) -> Sequence[Person]:
-            await connection.execute(statement.values(role=role.value))
-            return await _read_members(connection, people.c.id == id_)
+            is_changed = (await connection.execute(statement)).rowcount
+            members = await _read_members(connection, people.c.id == id_)
+            if is_changed:
+                change = AccountChange(self._now(), principal.name, Action.ROLE_CHANGED, members[0].email, role)
+                await record(connection, self._database, change)
+            return members
 
         found = await self._database.write(work)
         if not found:
@@ -202,6 +218,9 @@ class People:
 
         async def work(connection: AsyncConnection) -> None:
             if (await connection.execute(delete(memberships).where(*membership))).rowcount:
+                email = (await connection.execute(select(people.c.email).where(people.c.id == id_))).scalar_one()
+                change = AccountChange(self._now(), principal.name, Action.REMOVED, email)
+                await record(connection, self._database, change)
                 await connection.execute(delete(sessions).where(sessions.c.person_id == id_))
                 await connection.execute(delete(people).where(people.c.id == id_, ~is_member_elsewhere))
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Protocol
 
+from urlshortener.analytics.day_record import DayClicks
 from urlshortener.analytics.repository import AnalyticsRepository, LinkStats
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import NotFound, StoreUnavailable
@@ -91,7 +92,7 @@ class CountExplainer:
         """Return the state of each database and of the broker, in one word."""
         return _with_unknown_broker(self._stores())
 
-    async def count_today(self) -> tuple[int, int | None]:
+    async def count_today(self) -> tuple[DayClicks, int | None]:
         """Return how many clicks on all links are counted today, and how many clicks are waiting.
 
         Raises StoreUnavailable if the counts cannot be read.
@@ -199,7 +200,7 @@ def _describe_delay(waiting: int | None, missing: int | None, stores: Mapping[st
                 missing,
             )
         )
-    return notes or [Message("All clicks that have reached the analytics service are counted.")]
+    return notes or [Message("Counting is up to date. New clicks appear within seconds.")]
 
 
 def _describe_bots(stats: LinkStats | None) -> Sequence[str]:

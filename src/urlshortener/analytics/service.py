@@ -115,17 +115,18 @@ class AnalyticsService:
         """Return whether there are other spaces than the first."""
         return await self._spaces.has_other_spaces()
 
-    async def count_all_spaces(self, period: Period) -> int:
-        """Return the clicks on the links of all spaces in a period, including those of bots."""
+    async def count_all_spaces(self, period: Period) -> DayClicks:
+        """Return the clicks on the links of all spaces in a period."""
         names = [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
-        return sum(stats.access_count for stats in (await self.period_stats_of(names, period)).values())
+        found = (await self.period_stats_of(names, period)).values()
+        return DayClicks(sum(stats.access_count for stats in found), sum(stats.bots for stats in found))
 
     async def hourly_clicks_of_all_spaces(self) -> Sequence[tuple[datetime, int]]:
-        """Return the start of each hour of the last day, and the clicks on the links of all spaces, including bots."""
+        """Return the start of each hour of the last day, and the clicks by people on the links of all spaces."""
         now, names = self.calendar.now(), [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
-        found = [await self.series(name, "hour", None, now, self.calendar.zone) for name in names]
-        hours = zip(*(each.buckets for each in found), strict=True)
-        return [(hour[0][0], sum(count for _, count in hour)) for hour in hours]
+        buckets = make_buckets("hour", now - _DAY, now, self.calendar.zone)
+        found = [await self._count_people(name, "hour", buckets, buckets.end) for name in names]
+        return [(hour[0][0], sum(count for _, count in hour)) for hour in zip(*found, strict=True)]
 
     async def only_in(self, space: str, codes: Sequence[str]) -> Sequence[str]:
         """Return the codes whose links belong to a space."""

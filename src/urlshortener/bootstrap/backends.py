@@ -25,6 +25,7 @@ from urlshortener.settings import BackendUrl, Settings
 
 if TYPE_CHECKING:
     from urlshortener.accounts.api_keys import ApiKeys
+    from urlshortener.accounts.history import AccountHistory
     from urlshortener.accounts.people import People
     from urlshortener.accounts.sessions import Sessions
     from urlshortener.analytics.day_archive import DayArchive
@@ -123,6 +124,13 @@ def open_api_keys(database: "Database") -> "ApiKeys":
     from urlshortener.accounts.api_keys import ApiKeys  # noqa: PLC0415
 
     return ApiKeys(database, utc_now)
+
+
+def open_account_history(database: "Database") -> "AccountHistory":
+    """Return the history of people and API keys in this database."""
+    from urlshortener.accounts.history import AccountHistory  # noqa: PLC0415
+
+    return AccountHistory(database)
 
 
 def open_delayed_clicks(database: "Database") -> "DelayedClicks":

@@ -107,6 +107,7 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
         ),
         sessions=stores.sessions,
         api_keys=stores.api_keys,
+        account_history=stores.account_history,
         auth=auth,
         public_url=public_url,
         examine=functools.partial(examine, stores.analytics),

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.history import AccountHistory
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics import maintenance
@@ -59,6 +60,7 @@ class Stores:
     people: People
     sessions: Sessions
     api_keys: ApiKeys
+    account_history: AccountHistory
     spool: Spool | None  # None if the process serves no redirects
     analytics: AnalyticsRepository | None  # None if the process counts no accesses
     day_archive: DayArchive
@@ -76,6 +78,7 @@ def open_stores(command: str, settings: Settings) -> Stores:
         people=backends.open_people(database),
         sessions=backends.open_sessions(settings, database),
         api_keys=backends.open_api_keys(database),
+        account_history=backends.open_account_history(database),
         spool=None if command == "analytics" else backends.open_spool(settings),
         analytics=None if command == "shortener" else backends.open_analytics(settings),
         day_archive=backends.open_day_archive(database),

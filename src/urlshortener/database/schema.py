@@ -289,6 +289,22 @@ memberships = Table(
     PrimaryKeyConstraint("space", "person_id", name="memberships_pkey"),
 )
 
+# The history of people and API keys (accounts/history.py). It is kept after they are removed.
+account_changes = Table(
+    "account_changes",
+    metadata,
+    Column("space", Bytewise, nullable=False),
+    Column("changed_at", UtcTime(), nullable=False),
+    Column("id", Bytewise, nullable=False),  # random
+    Column("changed_by", Text(), nullable=False),  # the name of a principal
+    Column("action", Text(), nullable=False),
+    Column("account", Text(), nullable=False),  # the name of a principal
+    Column("role", Text(), nullable=True),
+    PrimaryKeyConstraint("space", "changed_at", "id", name="account_changes_pkey"),
+    Index("account_changes_by_name", "changed_by", "changed_at", "id"),
+    Index("account_changes_by_account", "account", "changed_at", "id"),
+)
+
 sessions = Table(
     "sessions",
     metadata,

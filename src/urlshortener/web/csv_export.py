@@ -1,14 +1,14 @@
 """Sends links as a CSV file."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 
 from starlette.responses import Response, StreamingResponse
 from starlette.types import Send
 
 from urlshortener.backoff import Backoff
 from urlshortener.errors import Unavailable
-from urlshortener.links.link import Link
+from urlshortener.links.link import ClickTotal, Link
 from urlshortener.links.selection import LinkFilter, PageCursor
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
@@ -23,22 +23,25 @@ _FIRST_DELAY_SECONDS = 0.5
 _MAX_DELAY_SECONDS = 4.0
 _INCOMPLETE = "This file is incomplete, because the database did not respond. Download it again."
 
+ReadClicks = Callable[[Principal, Sequence[Link]], Awaitable[Mapping[str, ClickTotal]]]
+"""Returns the clicks of links by code. Links without clicks may be left out."""
 
-async def csv_file(links: LinkService, principal: Principal, listed: Sequence[Link], origin: str) -> Response:
+
+async def csv_file(read_clicks: ReadClicks, principal: Principal, listed: Sequence[Link], origin: str) -> Response:
     """Return the links in `listed`."""
     parts = [_BYTE_ORDER_MARK + format_rows([EXPORTED_COLUMNS])]
     for start in range(0, len(listed), _LINKS_PER_PAGE):
-        parts.append(await _rows(links, principal, listed[start : start + _LINKS_PER_PAGE], origin))
+        parts.append(await _rows(read_clicks, principal, listed[start : start + _LINKS_PER_PAGE], origin))
     return Response("".join(parts), headers=_HEADERS, media_type="text/csv")
 
 
-async def _rows(links: LinkService, principal: Principal, listed: Sequence[Link], origin: str) -> str:
-    clicks = await links.clicks(principal, listed)
+async def _rows(read_clicks: ReadClicks, principal: Principal, listed: Sequence[Link], origin: str) -> str:
+    clicks = await read_clicks(principal, listed)
     return format_rows(link_cells(link, origin, clicks.get(link.code)) for link in listed)
 
 
 async def export_links(
-    links: LinkService, principal: Principal, selection: LinkFilter, sort: str, origin: str
+    links: LinkService, principal: Principal, selection: LinkFilter, sort: str, origin: str, *, read_clicks: ReadClicks
 ) -> StreamingResponse:
     """Return all links that match the filter. Only one page of links is in memory at a time.
 
@@ -48,7 +51,7 @@ async def export_links(
     async def read(after: PageCursor | None) -> tuple[str, PageCursor | None]:
         """Return the rows of a page, and the cursor of the next page."""
         page = await links.list(principal, _LINKS_PER_PAGE, after, selection, sort)
-        return await _rows(links, principal, page.links, origin), page.next
+        return await _rows(read_clicks, principal, page.links, origin), page.next
 
     async def read_patiently(after: PageCursor) -> tuple[str, PageCursor | None]:
         backoff = Backoff(_FIRST_DELAY_SECONDS, _MAX_DELAY_SECONDS)

@@ -106,7 +106,9 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
     async def export_links_as_csv(request: Request, query: Annotated[LinkQuery, Depends()]) -> Response:
         """Download all links that match, as a CSV file that can be imported again."""
         origin = public_url.of(request.scope)
-        return await export_links(links, request.state.principal, query.selection, query.sort, origin)
+        return await export_links(
+            links, request.state.principal, query.selection, query.sort, origin, read_clicks=links.clicks
+        )
 
     @router.get("/{code}", responses=problems(400, 401, 404, 422, 503))
     async def get_link(request: Request, code: str) -> ShortLink:

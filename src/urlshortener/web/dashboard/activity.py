@@ -1,16 +1,19 @@
-"""The page "Activity": shows admins who has created or changed links."""
+"""The page "Activity": shows admins who has created or changed links, people and API keys."""
 
+import asyncio
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
+from heapq import nlargest
 from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKey, ApiKeys
+from urlshortener.accounts.history import AccountHistory
 from urlshortener.accounts.people import People, Person
 from urlshortener.errors import LinkChanged
 from urlshortener.link_key import is_link_key
@@ -21,8 +24,8 @@ from urlshortener.links.reversal import find_earlier_urls, plan_reversal
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
-from urlshortener.web.dashboard.activity_rows import ActivityRows, read_rows
-from urlshortener.web.dashboard.change_descriptions import describe, find_change
+from urlshortener.web.dashboard.activity_rows import AccountEntry, ActivityRows, Entry, read_rows
+from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
@@ -56,11 +59,19 @@ class ActivityPage:
     """Finds changes by name, so it also works for people who were removed and keys that were revoked."""
 
     def __init__(
-        self, links: LinkService, people: People, keys: ApiKeys, public_url: PublicUrl, now: Callable[[], datetime]
+        self,
+        links: LinkService,
+        people: People,
+        keys: ApiKeys,
+        account_history: AccountHistory,
+        public_url: PublicUrl,
+        *,
+        now: Callable[[], datetime],
     ) -> None:
         self._links = links
         self._people = people
         self._keys = keys
+        self._account_history = account_history
         self._public_url = public_url
         self._now = now
 
@@ -72,7 +83,7 @@ class ActivityPage:
         people, keys = await self._people.list(principal), await self._keys.list(principal)
         before = parse_change_cursor(request.query_params.get("before", ""))
         name, page = await self._find(request, principal, before)
-        single_codes = {row.entries[0].code for row in page.rows if not row.action}
+        single_codes = {row.entries[0].code for row in page.link_rows if not row.action}
         return await render(
             "activity.html",
             name=name,
@@ -80,7 +91,9 @@ class ActivityPage:
             page_url=_current_url(request),
             credentials=Credentials.of(name, people, keys, self._now()),
             page=page,
-            links=await self._links.get_many(principal, {entry.code for row in page.rows for entry in row.examples}),
+            links=await self._links.get_many(
+                principal, {entry.code for row in page.link_rows for entry in row.examples}
+            ),
             histories=await self._links.histories(principal, single_codes, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
@@ -88,6 +101,7 @@ class ActivityPage:
             shows_each="each" in request.query_params,
             activity_page_url=_url,
             describe=describe,
+            describe_account_change=describe_account_change,
             zone=reader_zone(request),
         )
 
@@ -97,11 +111,21 @@ class ActivityPage:
         """Return the full name and its rows. The name of a key may be typed without its prefix."""
         typed, shows_each = read_name(request), "each" in request.query_params
         for name in (typed, KEY_NAME_PREFIX + typed) if typed else ("",):
-            read = partial(self._links.activity, principal, ActivityFilter(name or None))
+            read = partial(self._read_entries, principal, name or None)
             page = await read_rows(read, before, reader_zone(request), shows_each=shows_each)
             if page.rows:
                 return name, page
         return typed, page
+
+    async def _read_entries(
+        self, principal: Principal, name: str | None, limit: int, before: ChangeCursor | None
+    ) -> Sequence[Entry]:
+        of_links, of_accounts = await asyncio.gather(
+            self._links.activity(principal, ActivityFilter(name), limit, before),
+            self._account_history.list(principal, name, limit, before and (before.changed_at, before.code)),
+        )
+        entries: list[Entry] = [*of_links, *map(AccountEntry, of_accounts)]
+        return nlargest(limit, entries, key=lambda entry: entry.cursor)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Restore or disable a link, or undo a change, and show the same page again."""

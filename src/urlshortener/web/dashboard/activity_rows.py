@@ -1,10 +1,12 @@
 """Combines the entries of the page "Activity" into rows, so that an import or a bulk change does not fill the page."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, timedelta, tzinfo
 from itertools import groupby
+from typing import Any
 
+from urlshortener.accounts.history import AccountChange
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkChange
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.change_descriptions import count_that_fit
@@ -26,12 +28,26 @@ _ACTIONS = {
     **dict.fromkeys([("tags", True), ("tags", False)], Message("changed the tags of these links")),
 }
 
-ReadEntries = Callable[[int, ChangeCursor | None], Awaitable[Sequence[ActivityEntry]]]
+
+@dataclass(frozen=True, slots=True)
+class AccountEntry:
+    """A change of a person or an API key. It always has a row of its own."""
+
+    change: AccountChange
+
+    @property
+    def cursor(self) -> ChangeCursor:
+        """The position among the changes of links. The id takes the place of a code."""
+        return ChangeCursor(self.change.changed_at, self.change.id, 0)
+
+
+Entry = ActivityEntry | AccountEntry
+ReadEntries = Callable[[int, ChangeCursor | None], Awaitable[Sequence[Entry]]]
 """Returns up to this many entries before a cursor, newest first."""
 
 
 @dataclass(frozen=True, slots=True)
-class ActivityRow:
+class LinkRow:
     """One entry, or consecutive entries of one day in which somebody did the same to several links."""
 
     entries: Sequence[ActivityEntry]  # newest first
@@ -53,16 +69,28 @@ class ActivityRow:
         first = self.entries[0].cursor
         return first._replace(version=first.version + 1)
 
+    @property
+    def cursor(self) -> ChangeCursor:
+        """The position of the last entry."""
+        return self.entries[-1].cursor
+
+
+Row = LinkRow | AccountEntry
+
 
 @dataclass(frozen=True, slots=True)
 class ActivityRows:
     """The rows of a page. `next` is the cursor of the next page, or None on the last one."""
 
-    rows: Sequence[ActivityRow]
+    rows: Sequence[Row]
     next: ChangeCursor | None
 
-    def by_day(self, zone: tzinfo) -> Sequence[tuple[date, Sequence[ActivityRow]]]:
-        return [(day, list(rows)) for day, rows in groupby(self.rows, lambda row: _day(row.entries[0], zone))]
+    @property
+    def link_rows(self) -> Sequence[LinkRow]:
+        return [row for row in self.rows if isinstance(row, LinkRow)]
+
+    def by_day(self, zone: tzinfo) -> Sequence[tuple[date, Sequence[Row]]]:
+        return [(day, list(rows)) for day, rows in groupby(self.rows, lambda row: _day(row, zone))]
 
 
 async def read_rows(read: ReadEntries, before: ChangeCursor | None, zone: tzinfo, *, shows_each: bool) -> ActivityRows:
@@ -70,31 +98,39 @@ async def read_rows(read: ReadEntries, before: ChangeCursor | None, zone: tzinfo
 
     With `shows_each`, every entry has its own row.
     """
-    entries: list[ActivityEntry] = []
+    entries: list[Entry] = []
     for limit in (_ROWS_ON_A_PAGE, _MAX_ENTRIES - _ROWS_ON_A_PAGE):  # most pages need only the first read
         found = await read(limit + 1, entries[-1].cursor if entries else before)
         entries, has_more = [*entries, *found[:limit]], len(found) > limit
-        rows = [ActivityRow([entry]) for entry in entries] if shows_each else _combine(entries, zone)
+        rows = _rows_of(entries, zone, shows_each=shows_each)
         if not has_more or len(rows) == _ROWS_ON_A_PAGE:
             break
-    if has_more:
+    if has_more and isinstance(rows[-1], LinkRow):
         rows[-1] = replace(rows[-1], may_continue=True)
     shown = rows[: min(_count_that_fit(rows), _ROWS_ON_A_PAGE)]
     is_last_page = len(shown) == len(rows) and not has_more
-    return ActivityRows(shown, None if is_last_page else shown[-1].entries[-1].cursor)
+    return ActivityRows(shown, None if is_last_page else shown[-1].cursor)
 
 
-def _combine(entries: Sequence[ActivityEntry], zone: tzinfo) -> list[ActivityRow]:
-    runs: list[list[ActivityEntry]] = []
+def _rows_of(entries: Sequence[Entry], zone: tzinfo, *, shows_each: bool) -> list[Row]:
+    rows: list[Row] = []
+    run: list[ActivityEntry] = []  # the latest entries that belong together
     for entry in entries:
-        if not runs or not _belong_together(runs[-1][-1], entry, zone):
-            runs.append([])
-        runs[-1].append(entry)
-    rows: list[ActivityRow] = []
-    for run in runs:
-        row = ActivityRow(run, _action(run[0].change))
-        rows += [row] if row.action and len(row.codes) > _NAMED_LINKS else (ActivityRow([entry]) for entry in run)
-    return rows
+        if run and (shows_each or isinstance(entry, AccountEntry) or not _belong_together(run[-1], entry, zone)):
+            rows += _combine(run)
+            run = []
+        if isinstance(entry, AccountEntry):
+            rows.append(entry)
+        else:
+            run.append(entry)
+    return [*rows, *_combine(run)]
+
+
+def _combine(run: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
+    """Return one row for entries that belong together, or a row for each if there are only a few."""
+    if len({entry.code for entry in run}) > _NAMED_LINKS and (action := _action(run[0].change)):
+        return [LinkRow(run, action)]
+    return [LinkRow([entry]) for entry in run]
 
 
 def _belong_together(later: ActivityEntry, earlier: ActivityEntry, zone: tzinfo) -> bool:
@@ -114,10 +150,17 @@ def _action(change: LinkChange) -> str:
     return "" if others else _ACTIONS.get((name, bool(new)), "")
 
 
-def _day(entry: ActivityEntry, zone: tzinfo) -> date:
-    return entry.change.changed_at.astimezone(zone).date()
+def _day(item: Entry | Row, zone: tzinfo) -> date:
+    return item.cursor.changed_at.astimezone(zone).date()
 
 
-def _count_that_fit(rows: Sequence[ActivityRow]) -> int:
-    changes = (("".join(entry.code for entry in row.examples), row.entries[0].change) for row in rows)
-    return count_that_fit((codes, change.changed_by, change.fields) for codes, change in changes)
+def _count_that_fit(rows: Sequence[Row]) -> int:
+    return count_that_fit(map(_shown_values, rows))
+
+
+def _shown_values(row: Row) -> tuple[str, str, Mapping[str, tuple[Any, Any]]]:
+    """Return the codes, the names and the fields in a row."""
+    if isinstance(row, AccountEntry):
+        return "", row.change.changed_by + row.change.account, {}
+    change = row.entries[0].change
+    return "".join(entry.code for entry in row.examples), change.changed_by, change.fields

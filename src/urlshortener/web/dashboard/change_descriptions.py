@@ -1,4 +1,4 @@
-"""Finds the changes of a link, and describes them in words."""
+"""Finds the changes of a link, and describes them and those of accounts in words."""
 
 import re
 from bisect import bisect_right
@@ -9,12 +9,14 @@ from typing import Any
 
 from markupsafe import Markup
 
+from urlshortener.accounts.history import AccountChange, Action
 from urlshortener.links.history import LinkChange
 from urlshortener.links.reversal import URL_FIELDS
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.clicks import Clicks
+from urlshortener.web.dashboard.labels import ROLE_NAMES
 from urlshortener.web.dashboard.link_form import FORWARD_QUERY_LABELS
 from urlshortener.web.dashboard.render import truncate
 from urlshortener.web.translation import local_end, local_time, translate, translate_to_html
@@ -38,6 +40,15 @@ _SWITCHES = {
     "enabled": (Message("disabled the link"), Message("enabled the link")),
     "forward_path": (Message("turned off forwarding to subpages"), Message("turned on forwarding to subpages")),
 }
+_ACCOUNT_ACTIONS: Mapping[str, Message] = {
+    Action.KEY_CREATED: Message("created this API key with the role %(role)s"),
+    Action.KEY_REVOKED: Message("revoked this API key"),
+    Action.INVITED: Message("invited this person with the role %(role)s"),
+    Action.INVITED_AGAIN: Message("created a password reset link for this person (%(role)s)"),
+    Action.PASSWORD_SET: Message("set a new password"),
+    Action.ROLE_CHANGED: Message("changed the role to %(role)s"),
+    Action.REMOVED: Message("removed this person"),
+}
 
 
 def describe(
@@ -59,6 +70,13 @@ def describe(
     separator = translate_to_html(Message("; "))
     # A URL has its own line, so it needs no separator.
     return Markup().join([*(part + (" " if part.endswith("</span>") else separator) for part in others), last])
+
+
+def describe_account_change(change: AccountChange) -> str:
+    """Return what somebody did to a person or an API key, for example `revoked this API key`."""
+    if change.action not in _ACCOUNT_ACTIONS:
+        return change.action
+    return translate(_ACCOUNT_ACTIONS[change.action], role=translate(ROLE_NAMES[change.role]) if change.role else "")
 
 
 def count_that_fit(changes: Iterable[tuple[str, str, Mapping[str, tuple[Any, Any]]]]) -> int:

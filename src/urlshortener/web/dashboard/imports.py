@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from starlette.requests import Request
 from starlette.responses import Response
 
+from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import Gone, InvalidRequest, KeyReused, NotFound, TooManyRequests, Unavailable
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
@@ -27,6 +28,7 @@ from urlshortener.web.dashboard.import_table import (
     PART_ROWS,
     LinkTable,
 )
+from urlshortener.web.dashboard.link_counts import ExportedClicks
 from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
@@ -85,8 +87,9 @@ class ImportPages:
     table are also found by these keys.
     """
 
-    def __init__(self, links: LinkService, public_url: PublicUrl) -> None:
+    def __init__(self, links: LinkService, analytics: AnalyticsService, public_url: PublicUrl) -> None:
         self._links = links
+        self._analytics = analytics
         self._public_url = public_url
 
     async def show_form(self, request: Request, principal: Principal) -> Response:
@@ -122,7 +125,8 @@ class ImportPages:
             raise NotFound(Message("These links were created more than 30 days ago, or have been deleted."))
         origin = self._public_url.of(request.scope)
         if "csv" in request.query_params:
-            return await csv_file(self._links, principal, await self._all_created(principal, state, total), origin)
+            clicks = ExportedClicks(self._links, self._analytics)
+            return await csv_file(clicks.read, principal, await self._all_created(principal, state, total), origin)
         if "qr" in request.query_params:
             links = await self._links.find_created(principal, state.table_prefix, links_to_load(request))
             return await show_qr_codes(request, links, origin, request.url.path, total=min(total, MAX_QR_CODES))

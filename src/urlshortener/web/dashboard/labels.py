@@ -2,7 +2,7 @@
 
 import re
 import unicodedata
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from urllib.parse import unquote
 
 from urlshortener.analytics.locations import UNKNOWN
@@ -18,7 +18,11 @@ _USUAL_PREFIX = re.compile(r"^https://(?:www\.(?=[\w-]+\.\w))?")  # `www.com` ke
 _JAPANESE_PUNCTUATION = frozenset("・、。「」")
 _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
 
-ROLE_NAMES = {Role.VIEWER: Message("Viewer"), Role.EDITOR: Message("Editor"), Role.ADMIN: Message("Admin")}
+ROLE_NAMES: Mapping[str, Message] = {
+    Role.VIEWER: Message("Viewer"),
+    Role.EDITOR: Message("Editor"),
+    Role.ADMIN: Message("Admin"),
+}
 
 DIMENSION_NAMES = {
     "source": Message("Referrer"),

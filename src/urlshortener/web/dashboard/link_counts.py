@@ -8,7 +8,7 @@ from datetime import datetime
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import Unavailable
-from urlshortener.links.link import Link
+from urlshortener.links.link import ClickTotal, Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
@@ -58,6 +58,34 @@ async def read_counts(
         by_day = [day.clicks - day.bots for day in recent.get(code, [])]
         counts[code] = LinkCounts(total.access_count - total.bots, total.last_accessed_at, by_day, total.bots)
     return counts
+
+
+class ExportedClicks:
+    """Reads the clicks for one CSV file, so that it has the same numbers as the list.
+
+    Once analytics is unavailable or too slow, it uses the copy in the links database, which is updated every minute.
+    """
+
+    def __init__(self, links: LinkService, analytics: AnalyticsService) -> None:
+        self._links = links
+        self._analytics = analytics
+        self._has_failed = False
+
+    async def read(self, principal: Principal, links: Sequence[Link]) -> Mapping[str, ClickTotal]:
+        """Return the clicks of these links by code. Links without clicks are left out."""
+        if self._has_failed:
+            return await self._links.clicks(principal, links)
+        try:
+            async with asyncio.timeout(_MAX_SECONDS):
+                totals = await self._analytics.get_many(link.code for link in links)
+        except (TimeoutError, Unavailable):
+            self._has_failed = True
+            return await self._links.clicks(principal, links)
+        return {
+            code: ClickTotal(total.access_count - total.bots, total.last_accessed_at)
+            for code, total in totals.items()
+            if total.last_accessed_at
+        }
 
 
 def sparkline(counts: Sequence[int]) -> str:

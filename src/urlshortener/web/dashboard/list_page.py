@@ -24,7 +24,7 @@ from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.changes import FailedChange, Undo, message_of
 from urlshortener.web.dashboard.downloads import csv_headers
 from urlshortener.web.dashboard.forms import read_form
-from urlshortener.web.dashboard.link_counts import read_counts
+from urlshortener.web.dashboard.link_counts import ExportedClicks, read_counts
 from urlshortener.web.dashboard.link_form import (
     EMPTY_FORM,
     NEW_LINK_FIELDS,
@@ -155,7 +155,8 @@ class ListPages:
         selection = view.selection
         if codes := request.query_params.getlist("code"):
             selection = LinkFilter(codes=tuple(codes[:_LINKS_ON_A_PAGE]))
-        response = await export_links(self._links, principal, selection, view.sort, origin)
+        clicks = ExportedClicks(self._links, self._analytics)
+        response = await export_links(self._links, principal, selection, view.sort, origin, read_clicks=clicks.read)
         if filters := [name for name in (view.tag, view.domain, view.q, view.state) if name]:
             response.headers.update(csv_headers(["links", *filters]))
         return response

@@ -1,6 +1,6 @@
 """The counts of the last minute, for the page "Live"."""
 
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Mapping, Sequence
 from itertools import pairwise, starmap
 from typing import NamedTuple
@@ -88,10 +88,6 @@ class RecentLinks:
             self._clicked_at |= {code: at for code, count in clicks.items() if count != self._clicks.get(code)}
         self._clicked_at = {code: time for code, time in self._clicked_at.items() if time >= since and code in clicks}
         self._clicks, self._sampled_at = clicks, at
-
-    def most_clicked(self) -> Sequence[tuple[str, int]]:
-        """Return the codes of today's most clicked links with their clicks, most clicks first."""
-        return Counter(self._clicks).most_common(MAX_LINKS)
 
     def latest(self) -> Sequence[str]:
         """Return the codes of the links that were clicked last, oldest click first."""

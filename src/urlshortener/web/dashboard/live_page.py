@@ -1,6 +1,7 @@
 """The page "Live": the latest clicks, how many are waiting to be counted, and the state of each system."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
@@ -12,7 +13,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.explanation import CountExplainer
-from urlshortener.analytics.service import AnalyticsService
+from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService
 from urlshortener.errors import NotFound, Unavailable
 from urlshortener.links.link import Link
 from urlshortener.links.selection import LAST_CLICK
@@ -36,12 +37,17 @@ class LiveCounts:
     """The clicks of today on all links. `waiting` is None if it is unknown."""
 
     at: datetime
-    counted: int
+    counted: int  # including bots
+    bots: int
     waiting: int | None
-    hours: Sequence[tuple[datetime, int]]  # the start of each of the last 24 hours, and its counted clicks
+    hours: Sequence[tuple[datetime, int]]  # the start of each of the last 24 hours, and its clicks by people
     hours_of_yesterday: int  # how many of these hours are before today
     has_other_spaces: bool
     is_current: bool = True
+
+    @property
+    def by_people(self) -> int:
+        return self.counted - self.bots
 
     @property
     def answered(self) -> int | None:
@@ -62,7 +68,7 @@ class SystemState(NamedTuple):
 
 class _ListedLinks(NamedTuple):
     last_clicked: Sequence[tuple[Link, datetime]] = ()  # with the time of the last click, latest first
-    most_clicked: Sequence[tuple[Link, int]] = ()  # with today's clicks, most clicks first
+    most_clicked: Sequence[tuple[Link, int]] = ()  # with today's clicks by people, most clicks first
     is_available: bool = True
 
 
@@ -90,6 +96,7 @@ class LivePage:
         self._counts: LiveCounts | None = None
         self._history = LiveHistory()
         self._recent_links = RecentLinks()
+        self._most_clicked: Mapping[str, int] = {}
         self._unknown_at = float("-inf")  # the last time at which the number of waiting clicks was unknown
 
     async def show(self, request: Request, principal: Principal) -> Response:
@@ -128,7 +135,7 @@ class LivePage:
         """Deleted links are left out."""
         if not self._counts or not self._counts.is_current:
             return _ListedLinks(is_available=False)
-        most_clicked = dict(self._recent_links.most_clicked())
+        most_clicked = self._most_clicked
         try:
             async with asyncio.timeout(_MAX_LOOKUP_SECONDS):
                 # This order is up to a minute old, so add the links that were clicked since then.
@@ -149,8 +156,10 @@ class LivePage:
 
     async def _read(self, loop_time: float) -> None:
         try:
-            counted, waiting = await self._explainer.count_today()
-            self._recent_links.add(loop_time, await self._analytics.clicks_of_today())
+            today, waiting = await self._explainer.count_today()
+            by_link = await self._analytics.clicks_of_today()
+            self._recent_links.add(loop_time, by_link)
+            self._most_clicked = await self._rank_without_bots(by_link)
             hours = await self._analytics.hourly_clicks_of_all_spaces()
             has_other_spaces = await self._analytics.has_other_spaces()
         except Unavailable:
@@ -162,5 +171,11 @@ class LivePage:
             self._unknown_at = loop_time
         hours, calendar = hours[-_SHOWN_HOURS:], self._analytics.calendar
         of_yesterday = sum(start.astimezone(calendar.zone).date() < calendar.today for start, _ in hours)
-        self._counts = LiveCounts(self._now(), counted, waiting, hours, of_yesterday, has_other_spaces)
-        self._history.add(loop_time, counted, waiting or 0)
+        self._counts = LiveCounts(self._now(), today.clicks, today.bots, waiting, hours, of_yesterday, has_other_spaces)
+        self._history.add(loop_time, today.clicks, waiting or 0)
+
+    async def _rank_without_bots(self, by_link: Mapping[str, int]) -> Mapping[str, int]:
+        """Return today's clicks by people on the most clicked links. `by_link` has the clicks including bots."""
+        found = await self._analytics.recent_clicks(nlargest(MAX_RANKED_LINKS, by_link, key=by_link.__getitem__), 1)
+        clicks = Counter({code: sum(day.clicks - day.bots for day in days) for code, days in found.items()})
+        return {code: count for code, count in clicks.most_common(MAX_LINKS) if count}

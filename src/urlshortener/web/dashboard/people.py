@@ -60,7 +60,7 @@ class PeoplePages:
         invited = (
             Message("%(name)s, who keeps the role %(role)s", name=known.name, role=ROLE_NAMES[known.role])
             if known
-            else email
+            else Message("%(name)s (%(role)s)", name=email, role=ROLE_NAMES[role or Role.EDITOR])
         )
         return await self._page(principal, {}, link, invited, invited_again=known.name if known else "")
 

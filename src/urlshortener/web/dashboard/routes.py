@@ -6,6 +6,7 @@ from datetime import datetime
 from starlette.routing import Route
 
 from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.history import AccountHistory
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.explanation import CountExplainer
@@ -61,6 +62,7 @@ def dashboard_routes(
     proxy_auth: ProxyAuth,
     sessions: Sessions,
     api_keys: ApiKeys,
+    account_history: AccountHistory,
     auth: ApiKeyAuth,
     public_url: PublicUrl,
     examine: Callable[[], Awaitable[Sequence[Finding]]],
@@ -73,14 +75,14 @@ def dashboard_routes(
     pages = LinkPages(links, analytics, clicks, public_url, now)
     groups = GroupPages(links, analytics, clicks)
     changes = ChangePages(links, public_url, lists.show_failed_change, now)
-    imports = ImportPages(links, public_url)
+    imports = ImportPages(links, analytics, public_url)
     keys = KeyPages(api_keys, public_url, now)
     people_pages = PeoplePages(people, public_url)
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url)
     live = LivePage(links, analytics, explainer, systems, now)
     account = AccountPage(people, sessions, sign_in)
-    activity = ActivityPage(links, people, api_keys, public_url, now)
-    undo = UndoPage(links, people, api_keys, public_url, now)
+    activity = ActivityPage(links, people, api_keys, account_history, public_url, now=now)
+    undo = UndoPage(links, people, api_keys, account_history, public_url, now=now)
     routes = [
         language_route(sign_in),
         *sign_in.routes(),

@@ -3,12 +3,14 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from typing import Any
 from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.history import AccountHistory
 from urlshortener.accounts.people import People
 from urlshortener.errors import InvalidParameter
 from urlshortener.links.bulk_undo import BulkUndo, UndoPlan, UndoScope, UndoStep
@@ -18,13 +20,14 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard.activity import Credentials, format_change_cursor, parse_change_cursor, read_name
-from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
+from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe, describe_account_change
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import reader_zone, redirect, render, undo_url
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_SHOWN_PLANS = 20
 _MAX_LISTED_FOR_REVIEW = 20
+_MAX_ACCOUNT_CHANGES = 5
 _YEARS = range(1970, 9000)  # other years may overflow when they are converted to a time zone
 
 
@@ -69,30 +72,32 @@ class UndoPage:
     """The query parameters `name` and `since` say whose actions are undone."""
 
     def __init__(
-        self, links: LinkService, people: People, keys: ApiKeys, public_url: PublicUrl, now: Callable[[], datetime]
+        self,
+        links: LinkService,
+        people: People,
+        keys: ApiKeys,
+        account_history: AccountHistory,
+        public_url: PublicUrl,
+        *,
+        now: Callable[[], datetime],
     ) -> None:
         self._links = links
         self._undo = BulkUndo(links, now)
         self._people = people
         self._keys = keys
+        self._account_history = account_history
         self._public_url = public_url
         self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show what would be undone, in pages. After the last step, show the result."""
         scope = _read_scope(request, principal)
-        people, keys = await self._people.list(principal), await self._keys.list(principal)
-        credentials = Credentials.of(scope.author, people, keys, self._now())
+        about_author = await self._describe_author(scope) | {"zone": reader_zone(request)}
         if "undone" in request.query_params:
             done = _Progress.read(request.query_params.multi_items())
             links = await self._links.get_many(principal, done.review)
             return await render(
-                "undo_result.html",
-                name=scope.author,
-                credentials=credentials,
-                done=done,
-                links=links.values(),
-                preview_url=_url(scope),
+                "undo_result.html", done=done, links=links.values(), preview_url=_url(scope), **about_author
             )
         cursor = parse_change_cursor(request.query_params.get("before", ""))
         own_hosts = self._public_url.own_hosts(request.scope)
@@ -103,10 +108,8 @@ class UndoPage:
         last_kept = await self._links.activity(principal, ActivityFilter(scope.author), 1, before)
         return await render(
             "undo.html",
-            name=scope.author,
             since=scope.since,
             action=_url(scope),
-            credentials=credentials,
             step=step,
             last_kept=last_kept,
             kept_links=await self._links.get_many(principal, [entry.code for entry in last_kept]),
@@ -115,8 +118,20 @@ class UndoPage:
             has_activity=bool(step.cursors or last_kept),
             older_url=older and f"{_url(scope)}&{urlencode({'before': format_change_cursor(older)})}",
             describe=describe,
-            zone=reader_zone(request),
+            **about_author,
         )
+
+    async def _describe_author(self, scope: UndoScope) -> dict[str, Any]:
+        """Return the template values that say how the author could still have access."""
+        people, keys = await self._people.list(scope.admin), await self._keys.list(scope.admin)
+        changes = await self._account_history.made_by(scope.admin, scope.author, scope.since, _MAX_ACCOUNT_CHANGES + 1)
+        return {
+            "name": scope.author,
+            "credentials": Credentials.of(scope.author, people, keys, self._now()),
+            "account_changes": changes,
+            "max_account_changes": _MAX_ACCOUNT_CHANGES,
+            "describe_account_change": describe_account_change,
+        }
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Do the next step. With JavaScript, the page that shows the progress submits its form at once to continue."""

@@ -1,0 +1,93 @@
+"""The page "Activity" and the undo also show changes of people and API keys."""
+
+import re
+
+import httpx
+import pytest
+
+from tests.web.conftest import Clock, Links
+from tests.web.pages import follow, text_of
+from tests.web.test_activity_page import INTRUDER, NO_HOSTS
+from tests.web.test_bulk_undo import EVIL, confirm, create, preview
+from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.history import AccountChange, Action
+from urlshortener.accounts.people import People
+from urlshortener.accounts.sessions import Sessions
+from urlshortener.links.link import Change
+from urlshortener.principal import ADMIN, Principal, Role
+from urlshortener.web.dashboard.change_descriptions import describe_account_change
+
+STOLEN_ADMIN_KEY = Principal(INTRUDER.name, Role.ADMIN)
+
+
+@pytest.fixture
+def keys(sessions: Sessions, clock: Clock) -> ApiKeys:
+    return ApiKeys(sessions._database, clock)
+
+
+async def test_changes_of_accounts_and_links_are_in_one_list(
+    browser: httpx.AsyncClient, links: Links, people: People, keys: ApiKeys, clock: Clock
+) -> None:
+    key, _ = await keys.create(ADMIN, "ci", Role.ADMIN)
+    clock.advance(minutes=1)
+    await create(links, clock, "cat", by=INTRUDER)
+    await people.invite(STOLEN_ADMIN_KEY, "eve@example.org", Role.ADMIN)
+    clock.advance(minutes=1)
+    await keys.revoke(ADMIN, key.id)
+    expected = (
+        "key ci admin revoked this API key .* eve@example.org key ci invited this person with the role Admin "
+        ".* cat .*created the link .* key ci admin created this API key with the role Admin"
+    )
+    for query in ("", "?name=ci"):
+        assert re.search(expected, text_of(await browser.get(f"/ui/activity{query}")))
+    about_eve = text_of(await browser.get("/ui/activity?name=eve@example.org"))
+    assert "key ci invited this person" in about_eve and "revoked" not in about_eve and "Undo" not in about_eve
+
+
+async def test_the_pages_show_each_entry_once_even_if_they_have_the_same_time(
+    browser: httpx.AsyncClient, links: Links, keys: ApiKeys, clock: Clock
+) -> None:
+    names = [f"{first}{number}x" for first in "1cz" for number in range(8)]  # before, among and after the random ids
+    for name in names:
+        await keys.create(ADMIN, f"k{name}", Role.VIEWER)
+    await create(links, clock, *names)
+    texts = [text_of(page := await browser.get("/ui/activity?each=1"))]
+    while "Earlier changes" in texts[-1]:
+        texts.append(text_of(page := await browser.get(follow(page, "Earlier changes"))))
+    shown = re.findall(r"(\w+) admin created th", " ".join(texts))
+    assert len(texts) == 3 and sorted(shown) == sorted([*names, *(f"k{name}" for name in names)])
+
+
+async def test_the_undo_lists_the_access_that_an_intruder_has_granted(
+    browser: httpx.AsyncClient, links: Links, people: People, clock: Clock
+) -> None:
+    await people.invite(STOLEN_ADMIN_KEY, "earlier@example.org")
+    since = await create(links, clock, "cat")
+    await people.invite(ADMIN, "colleague@example.org")
+    await people.invite(STOLEN_ADMIN_KEY, "eve@example.org", Role.ADMIN)
+    await links.service.update(STOLEN_ADMIN_KEY, "cat", Change(EVIL), NO_HOSTS)
+    page = await preview(browser, since)
+    for text in (text_of(page), text_of(await confirm(browser, page))):
+        assert "The undo does not revert these changes." in text and "There are more" not in text
+        assert re.findall(r"\w+@example.org", text) == ["eve@example.org"]
+
+
+async def test_pages_stay_small_with_many_changes_of_long_names(
+    browser: httpx.AsyncClient, people: People, clock: Clock
+) -> None:
+    author = Principal(f"{'あ' * 64}@{'い' * 189}", Role.ADMIN)
+    for number in range(25):
+        await people.invite(author, f"{number}{'う' * 62}@{'え' * 189}")
+    undo = await preview(browser, clock(), author.name)
+    assert "There are more such changes." in undo.text
+    assert len(undo.content) < 60_000 and len((await browser.get("/ui/activity")).content) < 60_000
+
+
+@pytest.mark.parametrize("action", Action)
+def test_every_action_has_a_description(action: Action, clock: Clock) -> None:
+    description = describe_account_change(AccountChange(clock(), "admin", action, "key ci", Role.VIEWER))
+    assert " " in description and "%" not in description
+
+
+def test_an_action_of_a_later_version_is_shown_by_its_name(clock: Clock) -> None:
+    assert describe_account_change(AccountChange(clock(), "admin", "key_rotated", "key ci")) == "key_rotated"
