@@ -154,7 +154,7 @@ def test_a_person_finds_out_where_clicks_come_from(chromium: Browser, system: Sy
         expect(page.get_by_role("link", name="Remove the filter Chrome")).to_be_visible()
         expect(clicks_by_people(page)).to_have_text("2")
         page.get_by_role("link", name="Why is it this number?").click()
-        expect(page.get_by_text("All clicks that have reached")).to_be_in_viewport()
+        expect(page.get_by_text("Counting is up to date")).to_be_in_viewport()
         expect(clicks_by_people(page)).to_be_in_viewport()
         page.reload()  # the address contains all of this
         expect(page.get_by_role("link", name="Remove the filter Chrome")).to_be_visible()
@@ -334,7 +334,7 @@ def test_the_focus_moves_to_the_heading_of_a_new_page_or_to_a_new_key(chromium: 
         expect(page.get_by_role("heading", name="API keys")).to_be_focused()
         page.get_by_label("Who uses the key?").fill("Screen reader")
         page.keyboard.press("Enter")
-        expect(page.get_by_role("region", name="New key")).to_be_focused()
+        expect(page.get_by_text("Copy the key now.")).to_be_focused()
 
 
 def test_the_result_of_saving_is_visible_without_scrolling(chromium: Browser, system: System) -> None:

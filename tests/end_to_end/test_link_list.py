@@ -670,3 +670,22 @@ def test_a_corrected_import_shows_its_result_from_the_top(chromium: Browser, sys
         expect(page.locator(".cells .error")).to_be_hidden()
         page.get_by_role("button", name="Create 12 links").click()
         expect(page.get_by_role("heading", name="12 links created")).to_be_in_viewport()
+
+
+def test_tag_fields_also_suggest_tags_that_are_not_on_the_page(chromium: Browser, system: System) -> None:
+    create_link(system, tags=["<a hidden tag>"])
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?q={code}")
+        suggestion = page.locator("#listed-tags option", has_text="<a hidden tag>")
+        expect(suggestion).to_have_count(0)
+        page.get_by_label("Filter by tag").focus()
+        expect(suggestion).to_have_count(1)
+
+
+def test_the_list_of_shortcuts_opens_at_its_heading_in_a_low_window(chromium: Browser, system: System) -> None:
+    with new_page(chromium, viewport={"width": 1200, "height": 400}) as page:
+        open_list(page, system, 1)
+        page.keyboard.press("?")
+        expect(page.get_by_role("dialog").get_by_role("heading").first).to_be_in_viewport()

@@ -277,6 +277,11 @@ class LinkService:
         names = {tag.name for tag in used}
         return [*used, *(TagCount(name, 0) for name in created if name not in names)][:MAX_LISTED_TAGS]
 
+    async def tag_names(self, principal: Principal, limit: int) -> Sequence[str]:
+        """Return the first tags in use, sorted by name."""
+        principal.require(Role.VIEWER)
+        return sorted(await self._repository.tag_sizes("", limit, space=principal.space))
+
     async def tag_summaries(self, principal: Principal, first: str, limit: int) -> Sequence[TagSummary]:
         """Return the tags in use, sorted by name, beginning with `first` or the next name after it."""
         principal.require(Role.VIEWER)

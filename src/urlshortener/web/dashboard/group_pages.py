@@ -9,7 +9,7 @@ from itertools import islice
 from typing import Any
 
 from starlette.requests import Request
-from starlette.responses import Response
+from starlette.responses import JSONResponse, Response
 
 from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.link_groups import LinkGroup
@@ -39,6 +39,7 @@ from urlshortener.web.dashboard.render import is_partial, reader_zone, render, t
 
 _DEFAULT_PERIOD = "30d"
 _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the query parameter `csv`
+_SUGGESTED_TAGS = 100
 _TAGS_ON_A_PAGE = 50
 _MAX_DOWNLOAD_SECONDS = 25.0
 
@@ -60,8 +61,12 @@ class GroupPages:
         """Show the tags by name, beginning at the query parameter `start`.
 
         With a period in the URL, the browser then loads the clicks of one tag at a time. Adding them all up at once
-        could take seconds. With the parameter `csv`, send the tags of the page as a file.
+        could take seconds. With the parameter `csv`, send the tags of the page as a file. With `names`, send only
+        the first names as a JSON array, which tag fields suggest.
         """
+        if "names" in request.query_params:
+            names = await self._links.tag_names(principal, _SUGGESTED_TAGS)
+            return JSONResponse(names, headers={"Cache-Control": "no-store"})
         first = request.query_params.get("start", "").strip()[:MAX_TAG_LENGTH]
         view = replace(self._view_of_tags(request), start=first, is_sorted=request.query_params.get("sort") == "clicks")
         period = self._clicks.periods(view, is_group=True)[0] if view.period_parameters else None

@@ -156,7 +156,7 @@ _DEFAULTS = {field.name: field.default for field in dataclasses.fields(ListView)
 
 
 def common_tags(links: Iterable[Link]) -> Sequence[str]:
-    """Return the most frequent tags of these links, sorted by name. Reading all tags would delay a page."""
+    """Return the most frequent tags of these links, sorted by name. The script loads others when they are needed."""
     counts = Counter(tag for link in links for tag in link.tags)
     return sorted(tag for tag, _ in counts.most_common(_MAX_COMMON_TAGS))
 

@@ -118,6 +118,8 @@ document.addEventListener("change", ({ target }) => {
   if (target.id === "select-all" || target.name === "all" && target.checked) selectPage(target.checked);
   if (!target.checked) for (const box of document.querySelectorAll("#selected [type=checkbox]")) box.checked = false;
   showSelection();
+  const count = document.querySelectorAll(".links :checked").length; // the page shows it only with CSS
+  if (target.name !== "all") announce(`${document.querySelector("[data-count]").dataset.count} ${count}`);
 });
 
 // In the form for the selected links, Enter presses a hidden button. Press the button after the field instead.
@@ -359,10 +361,8 @@ document.addEventListener("toggle", ({ target }) => {
   if (isOpenedByUser && target.matches(".danger, .settings > *")) target.scrollIntoView({ block: "nearest" });
 }, true);
 
-// After "Edit" in the list, htmx only scrolls to the field.
-document.addEventListener("htmx:afterSettle", (event) => {
-  if (event.detail.pathInfo?.anchor === "url") document.getElementById("url")?.focus();
-});
+const SCREEN_READER_DELAY_MS = 250; // until it has noticed a new page
+const currentPeriod = () => [...document.querySelectorAll(".periods > [aria-current]")].find((each) => each.checkVisibility());
 
 document.addEventListener("htmx:afterSettle", (event) => {
   if (!event.detail.boosted || fieldInUse) return; // outside the field, the next keys would be shortcuts
@@ -375,16 +375,18 @@ document.addEventListener("htmx:afterSettle", (event) => {
   const didBulkAction = staysInList && document.activeElement.matches("#selected:not(:has(.error)) input");
   if (first || didBulkAction) document.activeElement.blur(); // htmx has returned the focus to the form
   const row = staysInList ? listedLinks()[lastRow] : null;
-  const start = saved ?? first ?? row ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
-  const message = document.querySelector("main p[role=alert]") ?? document.querySelector("p.message, #undo:not(:focus-within) p, #saved")?.firstChild;
-  setTimeout(() => { // let the screen reader read the new page first
+  const period = event.detail.requestConfig.elt.closest(".periods") && currentPeriod();
+  const start = saved ?? first ?? row ?? period ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
+  const result = document.querySelector("p.message, #undo:not(:focus-within) p, #saved")?.firstChild;
+  const messages = [result, document.querySelector("main p[role=alert]")];
+  setTimeout(() => {
     if (start && document.activeElement === document.body) {
-      start.tabIndex = -1;
+      if (!start.matches("a, button, input, textarea")) start.tabIndex = -1;
       start.focus({ preventScroll: true });
     }
     // Screen readers ignore messages that arrive with the page, so insert them again.
-    setTimeout(() => message?.replaceWith(message.cloneNode(true)), 250);
-  }, 250);
+    setTimeout(() => messages.forEach((each) => each?.replaceWith(each.cloneNode(true))), SCREEN_READER_DELAY_MS);
+  }, SCREEN_READER_DELAY_MS);
 });
 
 document.addEventListener("htmx:afterSettle", (event) => {
@@ -401,15 +403,15 @@ for (const name of ["click", "auxclick", "contextmenu"]) {
   document.addEventListener(name, () => { clickedNode = getSelection().anchorNode; });
 }
 
-// Whether text in the clicks is selected, or a screen reader has moved the caret there.
-function isReading() {
+// Whether text in a part of the page is selected, or a screen reader has moved the caret there.
+function isReading(part) {
   const { anchorNode, isCollapsed } = getSelection();
   const isMoved = anchorNode !== clickedNode && !document.getElementById("why")?.contains(anchorNode);
-  return clicks().contains(anchorNode) && anchorNode !== clicks() && (isMoved || !isCollapsed);
+  return part.contains(anchorNode) && anchorNode !== part && (isMoved || !isCollapsed);
 }
 
 // Refresh the clicks only while somebody looks at them, and not while this would disturb them.
-const mayRefresh = () => isUpdating() && !isReading() && !clicks().querySelector(":focus-visible");
+const mayRefresh = () => isUpdating() && !isReading(clicks()) && !clicks().querySelector(":focus-visible");
 
 document.addEventListener("htmx:beforeRequest", (event) => {
   if (event.target.id === "clicks" && !mayRefresh()) event.preventDefault();
@@ -499,6 +501,8 @@ document.addEventListener("click", ({ target }) => {
   const isDisabled = Boolean(row.querySelector(".disabled"));
   if (menu.elements.code.value !== codeOf(row)) menu.hidePopover(); // it may be open for another row
   menu.elements.code.value = codeOf(row);
+  // With `position-try-fallbacks`, WebKit ignores how far the page is scrolled.
+  menu.classList.toggle("above", target.getBoundingClientRect().top > innerHeight / 2);
   menu.querySelector("[value=disable]").hidden = isDisabled;
   menu.querySelector("[value=enable]").hidden = !isDisabled;
   for (const link of menu.querySelectorAll("a")) link.href = link.dataset.href.replace("{}", encodeURIComponent(codeOf(row)));
@@ -507,6 +511,24 @@ document.addEventListener("click", ({ target }) => {
 document.addEventListener("htmx:afterSwap", ({ detail }) => {
   if (detail.requestConfig?.elt.id === "row-menu") document.querySelector(".reselect")?.remove(); // nothing was selected
 });
+
+// The page contains only the tags of its own links. Load the others when somebody is about to use a tag field.
+async function suggestMoreTags({ target: { list } }) {
+  if (list?.id !== "listed-tags" || "requested" in list.dataset) return;
+  list.dataset.requested = "";
+  try {
+    const more = await (await fetch("/ui/tags?names")).json();
+    const names = new Set([...[...list.options].map((option) => option.value), ...more]);
+    list.replaceChildren(...[...names].sort().map((name) => new Option(name)));
+  } catch { // any tag can still be typed
+    delete list.dataset.requested;
+  }
+}
+
+for (const name of ["focusin", "pointerover"]) document.addEventListener(name, suggestMoreTags);
+
+// The filter looks like a menu, but Firefox would open it only on the second click.
+document.addEventListener("click", ({ target }) => { if (target.id === "tag-filter") target.showPicker?.(); });
 
 // "Back to the list" leads to the view that was shown last, and to the row of the link.
 document.addEventListener("htmx:configRequest", ({ detail }) => {
@@ -646,7 +668,8 @@ function openLink() {
 function openShortcuts() {
   const list = document.getElementById("shortcuts");
   list?.showModal();
-  list?.querySelector("button").focus(); // with `autofocus`, browsers would try this when the page appears
+  list?.querySelector("button").focus({ preventScroll: true }); // with `autofocus`, browsers would try this when the page appears
+  list?.scrollTo(0, 0);
   return Boolean(list);
 }
 
@@ -749,7 +772,10 @@ if (knownZone() !== zoneOfPage) location.reload();
 
 // The page "Live"
 document.addEventListener("htmx:beforeRequest", (event) => {
-  if (event.target.id === "live" && (!isUpdating() || event.target.querySelector("a:focus-visible, :is(a, summary):active"))) event.preventDefault();
+  if (event.target.id !== "live") return;
+  const isInUse = isReading(event.target) || Boolean(event.target.querySelector("a:focus-visible"));
+  document.getElementById("paused").hidden = !(isInUse && isUpdating());
+  if (isInUse || !isUpdating() || event.target.querySelector(":is(a, summary):active")) event.preventDefault();
 });
 // The technical details open when a problem begins. They stay open until the reader closes them.
 let previousDetails;
