@@ -1,5 +1,6 @@
 """The history of people and API keys, stored in SQLite and in PostgreSQL."""
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from itertools import count
@@ -38,7 +39,7 @@ async def entries(history: AccountHistory, name: str | None = None) -> list[tupl
     return [(change.changed_by, change.action, change.account, change.role) for change in changes]
 
 
-async def test_every_change_of_a_person_or_key_is_recorded(
+async def test_every_change_to_a_person_or_key_is_recorded(
     database: Database, history: AccountHistory, clock: Clock
 ) -> None:
     times = (clock() + timedelta(seconds=second) for second in count())
@@ -54,12 +55,12 @@ async def test_every_change_of_a_person_or_key_is_recorded(
     await keys.revoke(ADMIN, key.id)
     assert await entries(history) == [
         ("admin", Action.INVITED, ANA.name, "viewer"),
-        (ANA.name, Action.PASSWORD_SET, ANA.name, None),
+        (ANA.name, Action.INVITATION_USED, ANA.name, None),
         ("admin", Action.ROLE_CHANGED, ANA.name, "admin"),
-        (ANA.name, Action.PASSWORD_SET, ANA.name, None),
+        (ANA.name, Action.PASSWORD_CHANGED, ANA.name, None),
         (ANA.name, Action.KEY_CREATED, "key ci", "viewer"),
         (ANA.name, Action.ROLE_CHANGED, "key ci", "editor"),
-        ("admin", Action.INVITED_AGAIN, ANA.name, "admin"),
+        ("admin", Action.INVITED_AGAIN, ANA.name, None),
         ("admin", Action.REMOVED, ANA.name, None),
         ("admin", Action.KEY_REVOKED, "key ci", None),
     ]
@@ -107,6 +108,46 @@ async def test_a_repeated_transaction_is_recorded_once(
     monkeypatch.setattr(database, "write", write_twice)
     await People(database, clock).invite(ADMIN, ANA.name)
     assert await entries(history) == [("admin", Action.INVITED, ANA.name, "editor")]
+
+
+async def test_a_role_that_an_invitation_replaces_is_recorded(
+    database: Database, history: AccountHistory, clock: Clock
+) -> None:
+    for role in (Role.VIEWER, Role.ADMIN, Role.ADMIN):
+        await People(database, clock).invite(ADMIN, ANA.name, role, replace_role=True)
+    assert [role for _, action, _, role in await entries(history) if action == Action.ROLE_CHANGED] == ["admin"]
+
+
+async def test_concurrent_changes_to_a_person_are_recorded_as_they_happened(
+    database: Database, history: AccountHistory, clock: Clock
+) -> None:
+    people = People(database, clock)
+    for number in range(10):
+        email = f"{number}@example.org"
+        await asyncio.gather(people.invite(ADMIN, email), people.invite(ADMIN, email))
+        [person] = [person for person in await people.list(ADMIN) if person.email == email]
+        await asyncio.gather(people.remove(ADMIN, person.id), people.invite(ADMIN, email))
+        actions = [action for _, action, _, _ in await entries(history, email)]
+        assert actions.count(Action.INVITED) - actions.count(Action.REMOVED) == bool(await people.find(email))
+
+
+async def test_the_last_change_to_each_account_is_found(keys: ApiKeys, history: AccountHistory, clock: Clock) -> None:
+    key, _ = await keys.create(ANA, "ci", Role.VIEWER)
+    for principal, name in ((ADMIN, "other"), (ANA, "not asked for")):
+        await keys.create(principal, name, Role.VIEWER)
+    clock.now += timedelta(hours=1)
+    await keys.change_role(ANA, key.id, Role.ADMIN)
+    assert await history.last_changed_by(ADMIN, ANA.name, ["key ci", "key other"]) == {"key ci": clock()}
+    assert await history.last_changed_by(admin_of("team"), ANA.name, ["key ci"]) == {}
+
+
+async def test_changes_through_other_accounts_are_found(keys: ApiKeys, history: AccountHistory, clock: Clock) -> None:
+    first, _ = await keys.create(ANA, "first", Role.ADMIN)
+    await keys.create(Principal("key first", Role.ADMIN), "second", Role.ADMIN)
+    await keys.create(Principal("key second", Role.ADMIN), "third", Role.ADMIN)
+    await keys.revoke(Principal("key third", Role.ADMIN), first.id)  # the changes now form a cycle
+    assert await history.last_changed_by(ADMIN, ANA.name, ["key third"]) == {"key third": clock()}
+    assert await history.last_changed_by(ADMIN, "admin", ["key third"]) == {}
 
 
 async def test_only_admins_of_the_same_space_see_a_change(keys: ApiKeys, history: AccountHistory) -> None:

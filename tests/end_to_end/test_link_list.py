@@ -684,7 +684,7 @@ def test_tag_fields_also_suggest_tags_that_are_not_on_the_page(chromium: Browser
         expect(suggestion).to_have_count(1)
 
 
-def test_the_list_of_shortcuts_opens_at_its_heading_in_a_low_window(chromium: Browser, system: System) -> None:
+def test_the_list_of_shortcuts_opens_at_its_heading_in_a_short_window(chromium: Browser, system: System) -> None:
     with new_page(chromium, viewport={"width": 1200, "height": 400}) as page:
         open_list(page, system, 1)
         page.keyboard.press("?")

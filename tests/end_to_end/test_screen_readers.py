@@ -26,6 +26,8 @@ def test_the_number_of_selected_links_is_announced(chromium: Browser, system: Sy
         for count in (1, 2):
             boxes.nth(count - 1).check()
             expect(page.locator("#announcement")).to_have_text(f"Selected: {count}")
+        page.get_by_role("button", name="Select none").click()
+        expect(page.locator("#announcement")).to_have_text("Selected: 0")
 
 
 def test_the_chosen_period_keeps_the_focus_and_its_place_in_the_tab_order(chromium: Browser, system: System) -> None:

@@ -1,4 +1,4 @@
-"""The page "Activity" and the undo also show changes of people and API keys."""
+"""The page "Activity" and the undo also show changes to people and API keys."""
 
 import re
 
@@ -25,7 +25,7 @@ def keys(sessions: Sessions, clock: Clock) -> ApiKeys:
     return ApiKeys(sessions._database, clock)
 
 
-async def test_changes_of_accounts_and_links_are_in_one_list(
+async def test_changes_to_accounts_and_links_are_in_one_list(
     browser: httpx.AsyncClient, links: Links, people: People, keys: ApiKeys, clock: Clock
 ) -> None:
     key, _ = await keys.create(ADMIN, "ci", Role.ADMIN)
@@ -58,18 +58,24 @@ async def test_the_pages_show_each_entry_once_even_if_they_have_the_same_time(
     assert len(texts) == 3 and sorted(shown) == sorted([*names, *(f"k{name}" for name in names)])
 
 
-async def test_the_undo_lists_the_access_that_an_intruder_has_granted(
-    browser: httpx.AsyncClient, links: Links, people: People, clock: Clock
+async def test_the_undo_lists_the_access_that_an_intruder_has_granted_until_it_is_removed(
+    browser: httpx.AsyncClient, links: Links, people: People, keys: ApiKeys, clock: Clock
 ) -> None:
-    await people.invite(STOLEN_ADMIN_KEY, "earlier@example.org")
-    since = await create(links, clock, "cat")
     await people.invite(ADMIN, "colleague@example.org")
     await people.invite(STOLEN_ADMIN_KEY, "eve@example.org", Role.ADMIN)
+    since = await create(links, clock, "cat")  # the invitation is older than the first change to a link
     await links.service.update(STOLEN_ADMIN_KEY, "cat", Change(EVIL), NO_HOSTS)
+    for number in range(10):  # these changes must not hide it
+        key, _ = await keys.create(STOLEN_ADMIN_KEY, f"decoy {number}", Role.VIEWER)
+        await keys.revoke(STOLEN_ADMIN_KEY, key.id)
     page = await preview(browser, since)
-    for text in (text_of(page), text_of(await confirm(browser, page))):
-        assert "The undo does not revert these changes." in text and "There are more" not in text
-        assert re.findall(r"\w+@example.org", text) == ["eve@example.org"]
+    result = await confirm(browser, page)
+    for text in (text_of(page), text_of(result)):
+        assert re.findall(r"\w+@example.org|decoy", text) == ["eve@example.org"] and "still have access" in text
+
+    eve = next(person for person in await people.list(ADMIN) if person.email == "eve@example.org")
+    await people.remove(ADMIN, eve.id)
+    assert "still have access" not in text_of(await browser.get(result.url))
 
 
 async def test_pages_stay_small_with_many_changes_of_long_names(
@@ -79,7 +85,7 @@ async def test_pages_stay_small_with_many_changes_of_long_names(
     for number in range(25):
         await people.invite(author, f"{number}{'う' * 62}@{'え' * 189}")
     undo = await preview(browser, clock(), author.name)
-    assert "There are more such changes." in undo.text
+    assert "and 20 more" in undo.text
     assert len(undo.content) < 60_000 and len((await browser.get("/ui/activity")).content) < 60_000
 
 

@@ -60,7 +60,7 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
 async def test_without_a_name_the_activity_of_everybody_is_shown(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
-    assert "it appears here" in (await browser.get("/ui/activity")).text
+    assert "API keys appear here" in (await browser.get("/ui/activity")).text
     await shorten(browser, "https://example.com/", code="cat")
     clock.advance(seconds=5)
     await links.service.update(INTRUDER, "cat", Change(enabled=False), NO_HOSTS)
@@ -184,7 +184,7 @@ async def test_keys_that_a_key_has_created_are_pointed_out(
     browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
 ) -> None:
     await ApiKeys(sessions._database, clock).create(replace(INTRUDER, role=Role.ADMIN), "spare", Role.EDITOR, None)
-    assert follow(await browser.get("/ui/activity?name=key+ci"), "spare") == "/ui/activity?name=key+spare"
+    assert follow(await browser.get("/ui/activity?name=key+ci"), "key spare") == "/ui/activity?name=key+spare"
 
 
 async def test_restoring_can_remove_an_intruders_expired_url(browser: httpx.AsyncClient, links: Links) -> None:

@@ -81,9 +81,9 @@ async def test_everything_since_a_chosen_action_is_undone(
 
     urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
     page = await browser.get(html.unescape(urls[3]))
-    assert f"cat key ci changed the target Now: {EVIL} Will be: {GOOD}new" in text_of(page)
-    assert f"dog (deleted) key ci changed the target Now: {EVIL} Will be: {GOOD} deleted the link" in text_of(page)
-    assert f"bird key ci created the link {EVIL}" in text_of(page)
+    assert f"cat changed the target Now: {EVIL} Will be: {GOOD}new" in text_of(page)
+    assert f"dog (deleted) changed the target Now: {EVIL} Will be: {GOOD} deleted the link" in text_of(page)
+    assert f"bird created the link {EVIL}" in text_of(page)
     assert f"changed the target Before: {GOOD} After: {GOOD}new" in text_of(page).partition("will be kept")[2]
     assert "since=2026-11-23T10%3A01%3A00" in follow(page, "Undo this too")
     assert await live_links(links, "cat", "dog") != before
@@ -512,13 +512,13 @@ async def test_the_preview_says_what_will_happen_to_each_link(
     await links.service.restore(INTRUDER, "old", NO_CHANGE, NO_HOSTS)
     await links.service.create(INTRUDER, NewLink(EVIL, "new"), NO_HOSTS)
     page = await preview(browser, clock())
-    assert dict(re.findall(r":00 (\w+) .*? (Will be [a-z ]+\.|Check it afterwards)", text_of(page))) == {
-        "off": "Will be enabled.",
-        "gone": "Will be restored.",
-        "old": "Will be deleted again.",
-        "new": "Will be disabled.",
-        "refused": "Check it afterwards",
-    }
+    assert re.findall(r"<h3>(.*?)</h3>.*?<a href[^>]*>(\w+)", page.text, re.DOTALL) == [
+        ("Must be checked afterwards", "refused"),
+        ("Will be restored", "gone"),
+        ("Will be enabled", "off"),
+        ("Will be disabled", "new"),
+        ("Will be deleted again", "old"),
+    ]
     await confirm(browser, page)
     assert sorted(await found(browser, state="active")) == ["gone", "off"]
     changes = (await links.service.history(ADMIN, "refused", 10)).changes

@@ -21,7 +21,7 @@ async def test_admins_see_problems_and_how_to_fix_them(browser: httpx.AsyncClien
     ]
     page = await browser.get("/ui/health")
     text = text_of(page)
-    assert text.index("queue") < text.index("replica") < text.index("links answers")
+    assert text.index("Queue") < text.index("Replica") < text.index("Links answers")
     assert "Run <code>urlshortener migrate</code>." in page.text
     assert "&lt;nothing&gt;" in page.text
     assert "Everything works." not in text

@@ -3,10 +3,11 @@
 import html
 import re
 import shlex
+from datetime import timedelta
 
 import httpx
 
-from tests.web.conftest import API_KEY
+from tests.web.conftest import API_KEY, Clock
 from tests.web.pages import text_of
 
 
@@ -16,7 +17,7 @@ async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncCl
     page = await browser.get("/ui/keys")
     assert "us_" not in page.text
     assert 'href="http://s.example/docs"' in page.text
-    assert f"Newsletter …{ending} · Only read" in text_of(page)
+    assert f"Newsletter …{ending} · Viewer: only read" in text_of(page)
     assert "created Nov 23, 2026 by admin, never used, valid until Dec 31, 2030" in text_of(page)
     [key] = re.findall('name="revoke" value="([^"]*)"', page.text)
     assert f"Revoke the key “Newsletter …{ending}”?" in text_of(await browser.post("/ui/keys", data={"revoke": key}))
@@ -46,3 +47,8 @@ async def test_the_command_beside_a_new_key_creates_a_link(
     assert re.fullmatch(r"X-Api-Key: us_\w{37}", key)
     headers = {"Content-Type": content_type.removeprefix("Content-Type: "), "X-Api-Key": API_KEY}  # its only key
     assert (await shortener.post(url, headers=headers, content=body)).status_code == 201
+
+
+async def test_usual_expiry_dates_are_suggested(browser: httpx.AsyncClient, clock: Clock) -> None:
+    day = clock().date() + timedelta(days=90)
+    assert f'<option value="{day}" label="In 90 days">' in (await browser.get("/ui/keys")).text

@@ -186,7 +186,7 @@ async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(
     new = await links.service.get(ADMIN, "bags")
     assert replace(new, id=old.id, code=old.code, version=old.version) == old
     assert new.version == 1, "the copy is created disabled in one write"
-    assert "The old link /bgas still exists, and keeps its clicks. Delete /bgas" in text_of(created)
+    assert re.search("The old link /bgas still exists.* no longer count for its tags. Delete /bgas", text_of(created))
     await browser.post("/ui/links/bgas", data={"delete": "yes"})
     assert "The old link" not in (await browser.get(created.url)).text
     clock.advance(hours=2)

@@ -113,7 +113,7 @@ async def test_bots_are_shown_separately_as_on_the_other_pages(
     await stats.record([access_event("dog", 5, clock.at)])
     page = await browser.get("/ui/live")
     assert "Clicks today1 Bots (not included)5" in text_of(page) and "Counted 6" in text_of(page)
-    assert text_of(page).partition("Most clicked today")[2].startswith(" LinkClicks today /dog1 Update")
+    assert re.findall(r"/[a-z]+\d", text_of(page).partition("Most clicked today")[2]) == ["/dog1"]
     assert re.findall(r"M(\d+)\.", page.text.partition("card today")[2].partition("</svg>")[0]) == ["23"]
 
 
@@ -125,7 +125,7 @@ async def test_the_last_click_is_shown_even_if_it_was_before_today(
     await stats.record([access_event("cat", 0, clock.at)])
     await LinkClicks(sessions._database).save([LinkStats("cat", 1, 0, 1, clock.at)])
     clock.advance(days=2)
-    assert "/cat2 days ago Most clicked today None of your links has been" in text_of(await browser.get("/ui/live"))
+    assert "/cat2 days ago Most clicked today The links that people" in text_of(await browser.get("/ui/live"))
 
 
 def test_a_link_is_recent_for_a_minute_after_its_click() -> None:
@@ -139,9 +139,24 @@ def test_a_link_is_recent_for_a_minute_after_its_click() -> None:
 
 def test_a_new_click_replaces_the_link_that_was_clicked_longest_ago() -> None:
     recent = RecentLinks()
-    for count in range(7):
-        recent.add(count, {f"link-{number}": 10 - number for number in range(count)})
-    assert recent.latest() == ["link-1", "link-2", "link-3", "link-4", "link-5"]
+    for count in range(27):
+        recent.add(count, {f"link-{number}": 100 - number for number in range(count)})
+    assert recent.latest() == [f"link-{number}" for number in range(1, 26)]
+
+
+async def test_the_latest_clicks_are_exact_even_if_many_links_were_clicked_between_two_updates(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
+    codes = [f"link{number}" for number in range(12)]
+    for code in codes:
+        await shorten(browser, "https://example.com/", code=code, title=code)
+    await browser.get("/ui/live")
+    clicked = [*codes[6:], *codes[6:], *codes[:6]]  # the latest links have the fewest clicks
+    times = [clock.at - timedelta(milliseconds=20 - number) for number in range(len(clicked))]
+    await stats.record([access_event(code, number, times[number]) for number, code in enumerate(clicked)])
+    latest = text_of(await browser.get("/ui/live")).partition("Most clicked today")[0]
+    assert re.findall(r"/link(\d+)just now", latest) == ["5", "4", "3", "2", "1"]
 
 
 @pytest.mark.parametrize("interval", [1.0, 1.08, 6.0])

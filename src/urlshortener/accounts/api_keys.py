@@ -137,13 +137,13 @@ class ApiKeys:
         Return the key, or None if there is no such key. Raises Forbidden.
         """
         principal.require(Role.ADMIN)
-        now, is_selected = self._now(), _is_not_revoked(id_, principal.space)
+        is_selected = _is_not_revoked(id_, principal.space)
         statement = update(api_keys).where(is_selected, api_keys.c.role != role.value).values(role=role.value)
 
         async def work(connection: AsyncConnection) -> Sequence[ApiKey]:
             for name in await connection.scalars(statement.returning(api_keys.c.name)):
                 account = KEY_NAME_PREFIX + name
-                change = AccountChange(now, principal.name, Action.ROLE_CHANGED, account, role, principal.space)
+                change = AccountChange(self._now(), principal.name, Action.ROLE_CHANGED, account, role, principal.space)
                 await record(connection, self._database, change)
             return await _read_keys(connection, select(*columns_of(ApiKey, api_keys)).where(is_selected))
 

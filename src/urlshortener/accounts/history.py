@@ -1,16 +1,17 @@
 """The history of people and API keys: who has granted or removed access, and when."""
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
+from functools import partial
 from uuid import uuid4
 
-from sqlalchemy import ColumnElement, select, tuple_
+from sqlalchemy import ColumnElement, Text, cast, func, literal, select, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from urlshortener.database.base import Database, columns_of
+from urlshortener.database.base import Database, columns_of, fetch_all
 from urlshortener.database.schema import account_changes
 from urlshortener.principal import FIRST_SPACE, Principal, Role
 
@@ -24,20 +25,21 @@ class Action(StrEnum):
     KEY_REVOKED = "key_revoked"
     INVITED = "invited"
     INVITED_AGAIN = "invited_again"  # whoever has the new link can replace the person's password
-    PASSWORD_SET = "password_set"  # noqa: S105 (not a password)
+    INVITATION_USED = "invitation_used"  # to set a password
+    PASSWORD_CHANGED = "password_changed"  # noqa: S105 (not a password)
     ROLE_CHANGED = "role_changed"
     REMOVED = "removed"
 
 
 @dataclass(frozen=True, slots=True)
 class AccountChange:
-    """A change of a person or an API key."""
+    """A change to a person or an API key."""
 
     changed_at: datetime
     changed_by: str  # the name of a principal
     action: str  # a value of Action; a later version may store others
     account: str  # the name that the person or key has as a principal
-    role: str | None = None  # afterwards; None if the action grants no role
+    role: str | None = None  # the new role; None if the action sets no role
     space: str = FIRST_SPACE
     id: str = field(default_factory=lambda: uuid4().hex)
 
@@ -50,7 +52,7 @@ async def record(connection: AsyncConnection, database: Database, change: Accoun
 
 
 class AccountHistory:
-    """Reads the changes in the space of an admin, newest first.
+    """Reads the changes in the space of an admin.
 
     Every method raises Forbidden for other roles, and StoreUnavailable if the database does not answer.
     """
@@ -61,7 +63,7 @@ class AccountHistory:
     async def list(
         self, principal: Principal, name: str | None, limit: int, before: tuple[datetime, str] | None = None
     ) -> Sequence[AccountChange]:
-        """Return changes, or with a name, only those that this person or key has made or was affected by.
+        """Return changes, newest first. With a name, return only those made by or to this person or key.
 
         `before` is the time and the id of the last change on the previous page.
         """
@@ -72,9 +74,24 @@ class AccountHistory:
         received = await self._read(principal, limit, _COLUMNS.account == name, *is_older)
         return sorted({*made, *received}, key=lambda change: (change.changed_at, change.id), reverse=True)[:limit]
 
-    async def made_by(self, principal: Principal, name: str, since: datetime, limit: int) -> Sequence[AccountChange]:
-        """Return the changes that a person or key has made at this time or later."""
-        return await self._read(principal, limit, _COLUMNS.changed_by == name, _COLUMNS.changed_at >= since)
+    async def last_changed_by(
+        self, principal: Principal, name: str, accounts: Collection[str]
+    ) -> Mapping[str, datetime]:
+        """Return when a person or key last changed each of these accounts. Those it never changed are left out.
+
+        Changes by the accounts that it has changed count too, because an intruder may use one key to create another.
+        """
+        principal.require(Role.ADMIN)
+        is_in_space = _COLUMNS.space == principal.space
+        authors = select(cast(literal(name), Text).label("name")).cte("authors", recursive=True)
+        authors = authors.union(select(_COLUMNS.account).where(_COLUMNS.changed_by == authors.c.name, is_in_space))
+        statement = (
+            select(_COLUMNS.account, func.max(_COLUMNS.changed_at))
+            .where(is_in_space, self._database.any_of(_COLUMNS.account, accounts))
+            .where(_COLUMNS.changed_by.in_(select(authors.c.name)))
+            .group_by(_COLUMNS.account)
+        )
+        return {row[0]: row[1] for row in await self._database.read(partial(fetch_all, statement=statement))}
 
     async def _read(
         self, principal: Principal, limit: int, *conditions: ColumnElement[bool]
@@ -83,8 +100,4 @@ class AccountHistory:
         statement = select(*columns_of(AccountChange, account_changes))
         statement = statement.where(_COLUMNS.space == principal.space, *conditions)
         statement = statement.order_by(_COLUMNS.changed_at.desc(), _COLUMNS.id.desc()).limit(limit)
-
-        async def work(connection: AsyncConnection) -> Sequence[AccountChange]:
-            return [AccountChange(*row) for row in await connection.execute(statement)]
-
-        return await self._database.read(work)
+        return [AccountChange(*row) for row in await self._database.read(partial(fetch_all, statement=statement))]

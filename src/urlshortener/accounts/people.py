@@ -62,7 +62,8 @@ class People:
             raise InvalidBody(Message("Enter an e-mail address, such as ana@example.org."), "email")
         now, token = self._now(), new_token()
         person = {"id": uuid4(), "email": email, "created_at": now}
-        add_person = self._database.insert(people, list(person)).on_conflict_do_nothing(index_elements=["email"])
+        add_person = self._database.insert(people, list(person))
+        add_person = add_person.on_conflict_do_update(index_elements=["email"], set_={"email": email})  # locks the row
         add_role = self._database.insert(memberships, ["space", "person_id", "role"])
         key = ["space", "person_id"]
         if role is None or not replace_role:
@@ -70,19 +71,22 @@ class People:
         else:
             add_role = add_role.on_conflict_do_update(index_elements=key, set_={"role": role.value})
         invitation = {"digest": digest_of(token), "created_at": now, "expires_at": now + INVITATION_LIFETIME}
-        change = AccountChange(now, principal.name, Action.INVITED, email)
+        change = AccountChange(now, principal.name, Action.INVITED, email, role or Role.EDITOR)
 
         async def work(connection: AsyncConnection) -> None:
-            is_known = bool(await _read_members(connection, people.c.email == email))
             await connection.execute(add_person, self._database.parameters([person]))
             id_ = (await connection.execute(select(people.c.id).where(people.c.email == email))).scalar_one()
+            known = await _read_members(connection, people.c.id == id_)
             member = {"space": FIRST_SPACE, "person_id": id_, "role": (role or Role.EDITOR).value}
             await connection.execute(add_role, self._database.parameters([member]))
             await connection.execute(delete(sessions).where(sessions.c.person_id == id_, _IS_UNUSED))
             await connection.execute(insert(sessions).values(**invitation, person_id=id_))
-            [invited] = await _read_members(connection, people.c.id == id_)
-            action = Action.INVITED_AGAIN if is_known else Action.INVITED
-            await record(connection, self._database, replace(change, action=action, role=invited.role))
+            invited = replace(change, action=Action.INVITED_AGAIN, role=None) if known else change
+            await record(connection, self._database, invited)
+            if known and replace_role and role not in (None, known[0].role):
+                await record(
+                    connection, self._database, AccountChange(now, principal.name, Action.ROLE_CHANGED, email, role)
+                )
 
         await self._database.write(work)
         return token
@@ -107,9 +111,10 @@ class People:
             return None
         password_hash = await hash_password(password)
         use = delete(sessions).where(*self._is_invitation(token)).returning(sessions.c.person_id)
-        change = AccountChange(self._now(), email, Action.PASSWORD_SET, email)
+        change = AccountChange(self._now(), email, Action.INVITATION_USED, email)
 
         async def work(connection: AsyncConnection) -> UUID | None:
+            await _lock(connection, people.c.email == email)
             id_: UUID | None = (await connection.execute(use)).scalar_one_or_none()
             if id_ is not None:
                 await connection.execute(update(people).where(people.c.id == id_).values(password_hash=password_hash))
@@ -132,7 +137,7 @@ class People:
         # Do not overwrite a password that was set in the meantime. A repeated transaction may find the new hash.
         is_unchanged = people.c.email == principal.name, people.c.password_hash.in_((old_hash, new_hash))
         statement = update(people).where(*is_unchanged).values(password_hash=new_hash).returning(people.c.id)
-        change = AccountChange(self._now(), principal.name, Action.PASSWORD_SET, principal.name)
+        change = AccountChange(self._now(), principal.name, Action.PASSWORD_CHANGED, principal.name)
 
         async def work(connection: AsyncConnection) -> bool:
             id_ = (await connection.execute(statement)).scalar_one_or_none()
@@ -217,8 +222,8 @@ class People:
         is_member_elsewhere = exists().where(memberships.c.person_id == id_)
 
         async def work(connection: AsyncConnection) -> None:
-            if (await connection.execute(delete(memberships).where(*membership))).rowcount:
-                email = (await connection.execute(select(people.c.email).where(people.c.id == id_))).scalar_one()
+            email = await _lock(connection, people.c.id == id_)
+            if email and (await connection.execute(delete(memberships).where(*membership))).rowcount:
                 change = AccountChange(self._now(), principal.name, Action.REMOVED, email)
                 await record(connection, self._database, change)
                 await connection.execute(delete(sessions).where(sessions.c.person_id == id_))
@@ -241,6 +246,12 @@ async def _read_members(connection: AsyncConnection, *conditions: ColumnElement[
     columns = (people.c.id, people.c.email, memberships.c.role, people.c.password_hash.is_not(None))
     statement = select(*columns).select_from(_MEMBERS).where(*conditions).order_by(people.c.email)
     return [Person(*row) for row in await connection.execute(statement)]
+
+
+async def _lock(connection: AsyncConnection, is_person: ColumnElement[bool]) -> str | None:
+    """Lock a person's row, and return their e-mail address. To avoid deadlocks, do this before changing sessions."""
+    email: str | None = await connection.scalar(select(people.c.email).where(is_person).with_for_update())
+    return email
 
 
 def _check_length(password: str) -> None:

@@ -1,9 +1,8 @@
-"""The page "Activity": shows admins who has created or changed links, people and API keys."""
+"""The page "Activity": shows admins the changes to links, people and API keys, and who made them."""
 
 import asyncio
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from heapq import nlargest
@@ -12,9 +11,9 @@ from urllib.parse import urlencode
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.accounts.api_keys import KEY_NAME_PREFIX, ApiKey, ApiKeys
+from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
+from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.accounts.history import AccountHistory
-from urlshortener.accounts.people import People, Person
 from urlshortener.errors import LinkChanged
 from urlshortener.link_key import is_link_key
 from urlshortener.links.history import ActivityFilter, ChangeCursor
@@ -37,40 +36,19 @@ _MAX_SUGGESTED_BYTES = 80  # of a name, to keep the page small
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 
 
-@dataclass(frozen=True, slots=True)
-class Credentials:
-    """The accounts and valid keys with which somebody can still make changes."""
-
-    people: Sequence[Person]
-    keys: Sequence[ApiKey]  # with this name
-    created_keys: Sequence[ApiKey]
-
-    @classmethod
-    def of(cls, name: str, people: Sequence[Person], keys: Sequence[ApiKey], now: datetime) -> "Credentials":
-        valid = [key for key in keys if key.is_valid(now)]
-        return cls(
-            [person for person in people if person.email == name],
-            [key for key in valid if key.principal_name == name],
-            [key for key in valid if key.created_by == name],
-        )
-
-
 class ActivityPage:
     """Finds changes by name, so it also works for people who were removed and keys that were revoked."""
 
     def __init__(
         self,
         links: LinkService,
-        people: People,
-        keys: ApiKeys,
+        credentials: CredentialFinder,
         account_history: AccountHistory,
         public_url: PublicUrl,
-        *,
         now: Callable[[], datetime],
     ) -> None:
         self._links = links
-        self._people = people
-        self._keys = keys
+        self._credentials = credentials
         self._account_history = account_history
         self._public_url = public_url
         self._now = now
@@ -80,16 +58,15 @@ class ActivityPage:
 
         With the query parameter `each`, similar entries are not combined.
         """
-        people, keys = await self._people.list(principal), await self._keys.list(principal)
         before = parse_change_cursor(request.query_params.get("before", ""))
         name, page = await self._find(request, principal, before)
         single_codes = {row.entries[0].code for row in page.link_rows if not row.action}
         return await render(
             "activity.html",
             name=name,
-            names=_suggested_names(people, keys),
+            names=[] if name and page.rows else _suggested(await self._credentials.names(principal)),
             page_url=_current_url(request),
-            credentials=Credentials.of(name, people, keys, self._now()),
+            credentials=name and await self._credentials.find(principal, name),
             page=page,
             links=await self._links.get_many(
                 principal, {entry.code for row in page.link_rows for entry in row.examples}
@@ -158,8 +135,7 @@ class ActivityPage:
                 await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
 
 
-def _suggested_names(people: Sequence[Person], keys: Sequence[ApiKey]) -> Sequence[str]:
-    names = *(person.email for person in people), *(key.principal_name for key in keys)
+def _suggested(names: Sequence[str]) -> Sequence[str]:
     return [name for name in names if len(name.encode()) <= _MAX_SUGGESTED_BYTES][:_MAX_SUGGESTED_NAMES]
 
 

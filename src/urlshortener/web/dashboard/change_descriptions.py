@@ -1,4 +1,4 @@
-"""Finds the changes of a link, and describes them and those of accounts in words."""
+"""Finds the changes to a link, and describes changes to links and accounts in words."""
 
 import re
 from bisect import bisect_right
@@ -44,8 +44,9 @@ _ACCOUNT_ACTIONS: Mapping[str, Message] = {
     Action.KEY_CREATED: Message("created this API key with the role %(role)s"),
     Action.KEY_REVOKED: Message("revoked this API key"),
     Action.INVITED: Message("invited this person with the role %(role)s"),
-    Action.INVITED_AGAIN: Message("created a password reset link for this person (%(role)s)"),
-    Action.PASSWORD_SET: Message("set a new password"),
+    Action.INVITED_AGAIN: Message("created a password reset link for this person"),
+    Action.INVITATION_USED: Message("used an invitation or reset link to set a password"),
+    Action.PASSWORD_CHANGED: Message("changed their password"),
     Action.ROLE_CHANGED: Message("changed the role to %(role)s"),
     Action.REMOVED: Message("removed this person"),
 }

@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Callable, Mapping
-from datetime import datetime
+from datetime import datetime, timedelta
 from urllib.parse import urlencode
 
 from starlette.requests import Request
@@ -19,10 +19,11 @@ from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redir
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_REVOKED_KEYS = 20
+_USUAL_DAYS = (30, 90, 365)  # suggested for the validity of a key
 _ROLES = {
-    Role.EDITOR: Message("Create, change and delete links"),
-    Role.VIEWER: Message("Only read"),
-    Role.ADMIN: Message("Everything, also keys"),
+    Role.EDITOR: Message("Editor: create, change and delete links"),
+    Role.VIEWER: Message("Viewer: only read"),
+    Role.ADMIN: Message("Admin: also manage people and keys"),
 }
 
 
@@ -76,7 +77,7 @@ class KeyPages:
         example: str = "",
         error: InvalidRequest | None = None,
     ) -> Response:
-        origin = self._public_url.of(request.scope)
+        origin, today = self._public_url.of(request.scope), self._now().astimezone(reader_zone(request)).date()
         return await render(
             "keys.html",
             form={"name": "", "end": "", "role": Role.EDITOR, **form},
@@ -86,6 +87,8 @@ class KeyPages:
             keys=await self._keys.list(principal),
             revoked_keys=await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS),
             roles=_ROLES,
+            today=today,
+            usual_ends={days: today + timedelta(days) for days in _USUAL_DAYS},
             origin=origin,
             example=example,
             general_example=_example(origin, "KEY", Role.EDITOR),

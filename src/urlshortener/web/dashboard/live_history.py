@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 SHOWN_SECONDS = 60
 MAX_LINKS = 5
+_MAX_RECENT_LINKS = 25  # more than are shown, because a sample does not say in which order its links were clicked
 
 
 class _Sample(NamedTuple):
@@ -91,4 +92,6 @@ class RecentLinks:
 
     def latest(self) -> Sequence[str]:
         """Return the codes of the links that were clicked last, oldest click first."""
-        return sorted(self._clicked_at, key=lambda code: (self._clicked_at[code], self._clicks[code]))[-MAX_LINKS:]
+        return sorted(self._clicked_at, key=lambda code: (self._clicked_at[code], self._clicks[code]))[
+            -_MAX_RECENT_LINKS:
+        ]

@@ -22,7 +22,7 @@ from urlshortener.web.public_url import PublicUrl
 _ROLES = {
     Role.EDITOR: Message("Editor: create, change and delete links"),
     Role.VIEWER: Message("Viewer: only read"),
-    Role.ADMIN: Message("Admin: everything, also people and keys"),
+    Role.ADMIN: Message("Admin: also manage people and keys"),
 }
 
 
@@ -75,7 +75,9 @@ class PeoplePages:
             consequence = (
                 Message("You will lose your own access.")
                 if is_me
-                else Message("This person will lose access. Their links will keep working.")
+                else Message(
+                    "This person will lose access, even if they have an invitation. Their links will keep working."
+                )
             )
             fields = {"remove": person_id, "since": since}
             return await ask_to_confirm(

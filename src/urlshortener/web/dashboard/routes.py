@@ -6,6 +6,7 @@ from datetime import datetime
 from starlette.routing import Route
 
 from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.accounts.history import AccountHistory
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
@@ -81,8 +82,9 @@ def dashboard_routes(
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url)
     live = LivePage(links, analytics, explainer, systems, now)
     account = AccountPage(people, sessions, sign_in)
-    activity = ActivityPage(links, people, api_keys, account_history, public_url, now=now)
-    undo = UndoPage(links, people, api_keys, account_history, public_url, now=now)
+    credentials = CredentialFinder(people, api_keys, account_history, now)
+    activity = ActivityPage(links, credentials, account_history, public_url, now)
+    undo = UndoPage(links, credentials, public_url, now)
     routes = [
         language_route(sign_in),
         *sign_in.routes(),

@@ -1,17 +1,15 @@
 """The page on which admins undo everything that a person or an API key has done after a time."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
+from enum import Enum
 from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.accounts.api_keys import ApiKeys
-from urlshortener.accounts.history import AccountHistory
-from urlshortener.accounts.people import People
+from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.errors import InvalidParameter
 from urlshortener.links.bulk_undo import BulkUndo, UndoPlan, UndoScope, UndoStep
 from urlshortener.links.history import ActivityFilter, ChangeCursor
@@ -19,16 +17,26 @@ from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.times import parse_time
-from urlshortener.web.dashboard.activity import Credentials, format_change_cursor, parse_change_cursor, read_name
-from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe, describe_account_change
+from urlshortener.web.dashboard.activity import format_change_cursor, parse_change_cursor, read_name
+from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import reader_zone, redirect, render, undo_url
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_SHOWN_PLANS = 20
 _MAX_LISTED_FOR_REVIEW = 20
-_MAX_ACCOUNT_CHANGES = 5
 _YEARS = range(1970, 9000)  # other years may overflow when they are converted to a time zone
+
+
+class _Outcome(Enum):
+    """What will happen to a link. The preview has these headings, in this order."""
+
+    REVIEW = Message("Must be checked afterwards")
+    REVERTED = Message("Will get their earlier values back")
+    RESTORED = Message("Will be restored")
+    ENABLED = Message("Will be enabled")
+    DISABLED = Message("Will be disabled")
+    DELETED = Message("Will be deleted again")
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,30 +82,30 @@ class UndoPage:
     def __init__(
         self,
         links: LinkService,
-        people: People,
-        keys: ApiKeys,
-        account_history: AccountHistory,
+        credentials: CredentialFinder,
         public_url: PublicUrl,
-        *,
         now: Callable[[], datetime],
     ) -> None:
         self._links = links
         self._undo = BulkUndo(links, now)
-        self._people = people
-        self._keys = keys
-        self._account_history = account_history
+        self._credentials = credentials
         self._public_url = public_url
-        self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show what would be undone, in pages. After the last step, show the result."""
         scope = _read_scope(request, principal)
-        about_author = await self._describe_author(scope) | {"zone": reader_zone(request)}
+        credentials, zone = await self._credentials.find(principal, scope.author), reader_zone(request)
         if "undone" in request.query_params:
             done = _Progress.read(request.query_params.multi_items())
             links = await self._links.get_many(principal, done.review)
             return await render(
-                "undo_result.html", done=done, links=links.values(), preview_url=_url(scope), **about_author
+                "undo_result.html",
+                name=scope.author,
+                credentials=credentials,
+                done=done,
+                links=links.values(),
+                preview_url=_url(scope),
+                zone=zone,
             )
         cursor = parse_change_cursor(request.query_params.get("before", ""))
         own_hosts = self._public_url.own_hosts(request.scope)
@@ -108,30 +116,20 @@ class UndoPage:
         last_kept = await self._links.activity(principal, ActivityFilter(scope.author), 1, before)
         return await render(
             "undo.html",
+            name=scope.author,
+            credentials=credentials,
             since=scope.since,
             action=_url(scope),
             step=step,
             last_kept=last_kept,
             kept_links=await self._links.get_many(principal, [entry.code for entry in last_kept]),
-            shown=shown,
+            groups=_by_outcome(shown),
             is_first_page=cursor is None,
             has_activity=bool(step.cursors or last_kept),
             older_url=older and f"{_url(scope)}&{urlencode({'before': format_change_cursor(older)})}",
             describe=describe,
-            **about_author,
+            zone=zone,
         )
-
-    async def _describe_author(self, scope: UndoScope) -> dict[str, Any]:
-        """Return the template values that say how the author could still have access."""
-        people, keys = await self._people.list(scope.admin), await self._keys.list(scope.admin)
-        changes = await self._account_history.made_by(scope.admin, scope.author, scope.since, _MAX_ACCOUNT_CHANGES + 1)
-        return {
-            "name": scope.author,
-            "credentials": Credentials.of(scope.author, people, keys, self._now()),
-            "account_changes": changes,
-            "max_account_changes": _MAX_ACCOUNT_CHANGES,
-            "describe_account_change": describe_account_change,
-        }
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Do the next step. With JavaScript, the page that shows the progress submits its form at once to continue."""
@@ -143,6 +141,21 @@ class UndoPage:
         response = await render("undo_progress.html", action=_url(scope), progress=progress)
         response.headers["HX-Push-Url"] = "false"
         return response
+
+
+def _by_outcome(plans: Sequence[UndoPlan]) -> Mapping[Message, Sequence[UndoPlan]]:
+    groups = {outcome: [plan for plan in plans if _outcome(plan) is outcome] for outcome in _Outcome}
+    return {outcome.value: group for outcome, group in groups.items() if group}
+
+
+def _outcome(plan: UndoPlan) -> _Outcome:
+    if plan.needs_review:
+        return _Outcome.REVIEW
+    if "deleted_at" in plan.fields:
+        return _Outcome.RESTORED if plan.link.is_deleted else _Outcome.DELETED
+    if plan.is_new or "enabled" in plan.values:
+        return _Outcome.ENABLED if plan.values.get("enabled") else _Outcome.DISABLED
+    return _Outcome.REVERTED
 
 
 def _count_that_fit(step: UndoStep, scope: UndoScope) -> int:

@@ -106,10 +106,16 @@ function showSelection() {
   box.indeterminate = !box.checked && Boolean(document.querySelector(".links :checked"));
 }
 
+// The page shows this number only with CSS.
+function announceSelection() {
+  announce(`${document.querySelector("[data-count]").dataset.count} ${document.querySelectorAll(".links :checked").length}`);
+}
+
 function selectNone() {
   document.querySelector(".links :checked")?.focus(); // the button is about to disappear
   for (const box of document.querySelectorAll("#links :checked")) setAndFireInput(box, { checked: false });
   showSelection();
+  announceSelection();
 }
 
 // "All links that match" checks every link on the page. Unchecking a link also unchecks this box.
@@ -118,8 +124,7 @@ document.addEventListener("change", ({ target }) => {
   if (target.id === "select-all" || target.name === "all" && target.checked) selectPage(target.checked);
   if (!target.checked) for (const box of document.querySelectorAll("#selected [type=checkbox]")) box.checked = false;
   showSelection();
-  const count = document.querySelectorAll(".links :checked").length; // the page shows it only with CSS
-  if (target.name !== "all") announce(`${document.querySelector("[data-count]").dataset.count} ${count}`);
+  if (target.name !== "all") announceSelection();
 });
 
 // In the form for the selected links, Enter presses a hidden button. Press the button after the field instead.
@@ -361,7 +366,7 @@ document.addEventListener("toggle", ({ target }) => {
   if (isOpenedByUser && target.matches(".danger, .settings > *")) target.scrollIntoView({ block: "nearest" });
 }, true);
 
-const SCREEN_READER_DELAY_MS = 250; // until it has noticed a new page
+const SCREEN_READER_DELAY_MS = 250; // time for a screen reader to notice a new page
 const currentPeriod = () => [...document.querySelectorAll(".periods > [aria-current]")].find((each) => each.checkVisibility());
 
 document.addEventListener("htmx:afterSettle", (event) => {
