@@ -131,25 +131,6 @@ async def test_concurrent_changes_to_a_person_are_recorded_as_they_happened(
         assert actions.count(Action.INVITED) - actions.count(Action.REMOVED) == bool(await people.find(email))
 
 
-async def test_the_last_change_to_each_account_is_found(keys: ApiKeys, history: AccountHistory, clock: Clock) -> None:
-    key, _ = await keys.create(ANA, "ci", Role.VIEWER)
-    for principal, name in ((ADMIN, "other"), (ANA, "not asked for")):
-        await keys.create(principal, name, Role.VIEWER)
-    clock.now += timedelta(hours=1)
-    await keys.change_role(ANA, key.id, Role.ADMIN)
-    assert await history.last_changed_by(ADMIN, ANA.name, ["key ci", "key other"]) == {"key ci": clock()}
-    assert await history.last_changed_by(admin_of("team"), ANA.name, ["key ci"]) == {}
-
-
-async def test_changes_through_other_accounts_are_found(keys: ApiKeys, history: AccountHistory, clock: Clock) -> None:
-    first, _ = await keys.create(ANA, "first", Role.ADMIN)
-    await keys.create(Principal("key first", Role.ADMIN), "second", Role.ADMIN)
-    await keys.create(Principal("key second", Role.ADMIN), "third", Role.ADMIN)
-    await keys.revoke(Principal("key third", Role.ADMIN), first.id)  # the changes now form a cycle
-    assert await history.last_changed_by(ADMIN, ANA.name, ["key third"]) == {"key third": clock()}
-    assert await history.last_changed_by(ADMIN, "admin", ["key third"]) == {}
-
-
 async def test_only_admins_of_the_same_space_see_a_change(keys: ApiKeys, history: AccountHistory) -> None:
     await keys.create(admin_of("team"), "ci", Role.VIEWER)
     assert await entries(history) == await entries(history, "key ci") == []

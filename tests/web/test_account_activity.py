@@ -86,6 +86,7 @@ async def test_pages_stay_small_with_many_changes_of_long_names(
         await people.invite(author, f"{number}{'う' * 62}@{'え' * 189}")
     undo = await preview(browser, clock(), author.name)
     assert "and 20 more" in undo.text
+    assert "and 15 more" in (await browser.get(follow(undo, "and 20 more"))).text
     assert len(undo.content) < 60_000 and len((await browser.get("/ui/activity")).content) < 60_000
 
 

@@ -81,9 +81,9 @@ async def test_everything_since_a_chosen_action_is_undone(
 
     urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
     page = await browser.get(html.unescape(urls[3]))
-    assert f"cat changed the target Now: {EVIL} Will be: {GOOD}new" in text_of(page)
-    assert f"dog (deleted) changed the target Now: {EVIL} Will be: {GOOD} deleted the link" in text_of(page)
-    assert f"bird created the link {EVIL}" in text_of(page)
+    assert f"cat key ci changed the target Now: {EVIL} Will be: {GOOD}new" in text_of(page)
+    assert f"dog key ci changed the target Now: {EVIL} Will be: {GOOD}" in text_of(page)
+    assert f"bird Target: {EVIL}" in text_of(page)
     assert f"changed the target Before: {GOOD} After: {GOOD}new" in text_of(page).partition("will be kept")[2]
     assert "since=2026-11-23T10%3A01%3A00" in follow(page, "Undo this too")
     assert await live_links(links, "cat", "dog") != before
@@ -393,7 +393,7 @@ async def test_the_creation_of_a_deleted_link_can_be_chosen_as_the_start(
     await links.service.delete(INTRUDER, "prize")
     urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
     since_deletion, since_creation = [text_of(await browser.get(html.unescape(url))) for url in urls]
-    assert f"deleted the link Target: {EVIL}" in since_deletion and "kept" in since_deletion
+    assert re.search(f"Will be restored .* prize Target: {EVIL}", since_deletion) and "kept" in since_deletion
     assert f"prize (deleted) Target: {EVIL} This link stays deleted." in since_creation
 
 
@@ -433,7 +433,7 @@ async def test_only_an_edit_by_somebody_else_keeps_a_restored_link(
     await links.service.delete(INTRUDER, "cat")
     await links.service.restore(INTRUDER, "cat", NO_CHANGE, NO_HOSTS)
     page = await preview(browser, clock())
-    assert (f"Target: {GOOD}" in text_of(page)) is is_kept
+    assert ("Check these afterwards" if is_kept else "Will be deleted again") in text_of(page)
     await confirm(browser, page)
     assert bool(await live_links(links, "cat")) is is_kept
 
@@ -512,8 +512,8 @@ async def test_the_preview_says_what_will_happen_to_each_link(
     await links.service.restore(INTRUDER, "old", NO_CHANGE, NO_HOSTS)
     await links.service.create(INTRUDER, NewLink(EVIL, "new"), NO_HOSTS)
     page = await preview(browser, clock())
-    assert re.findall(r"<h3>(.*?)</h3>.*?<a href[^>]*>(\w+)", page.text, re.DOTALL) == [
-        ("Must be checked afterwards", "refused"),
+    assert re.findall(r"<h3>(.*?) <span.*?<a href[^>]*>(\w+)", page.text, re.DOTALL) == [
+        ("Check these afterwards", "refused"),
         ("Will be restored", "gone"),
         ("Will be enabled", "off"),
         ("Will be disabled", "new"),

@@ -144,7 +144,7 @@ def test_a_new_click_replaces_the_link_that_was_clicked_longest_ago() -> None:
     assert recent.latest() == [f"link-{number}" for number in range(1, 26)]
 
 
-async def test_the_latest_clicks_are_exact_even_if_many_links_were_clicked_between_two_updates(
+async def test_links_that_were_clicked_between_two_updates_are_sorted_by_their_last_click(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)

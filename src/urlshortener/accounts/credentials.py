@@ -1,14 +1,18 @@
 """Finds the accounts that somebody may still control, for example after their API key was stolen."""
 
-from collections.abc import Callable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime
-from operator import itemgetter
+from datetime import UTC, datetime
+from heapq import heappop, heappush
 
 from urlshortener.accounts.api_keys import ApiKey, ApiKeys
-from urlshortener.accounts.history import AccountHistory
+from urlshortener.accounts.history import AccountHistory, Action, Grant
 from urlshortener.accounts.people import People, Person
+from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import Principal
+
+_MAX_REVOKED_KEYS = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,7 +21,11 @@ class Credentials:
 
     people: Sequence[Person]
     keys: Sequence[ApiKey]  # with this name
-    granted: Sequence[tuple[str, datetime]]  # other people and keys that they created or changed, latest first
+    changed_accounts: Sequence[tuple[str, datetime]] | None
+    """Other people and keys that they have created or changed, with the time. None if this cannot be read.
+
+    The latest come first, but accounts of which only the role was changed come last.
+    """
 
 
 class CredentialFinder:
@@ -32,15 +40,21 @@ class CredentialFinder:
     async def find(self, principal: Principal, name: str) -> Credentials:
         """Return the credentials of a person or key."""
         people, keys = await self._read(principal)
-        others = {*_names(people, keys)} - {name}
-        # The history lacks the keys that earlier versions have created.
-        granted = {key.principal_name: key.created_at for key in keys if key.created_by == name}
-        granted |= await self._history.last_changed_by(principal, name, others)
-        return Credentials(
-            [person for person in people if person.email == name],
-            [key for key in keys if key.principal_name == name],
-            sorted(granted.items(), key=itemgetter(1), reverse=True),
+        try:
+            changed = _changed_accounts(name, await self._grants(principal), {*_names(people, keys)} - {name})
+        except StoreUnavailable:  # an intruder must not be able to prevent an undo by making many changes
+            changed = None
+        own_people = [person for person in people if person.email == name]
+        return Credentials(own_people, [key for key in keys if key.principal_name == name], changed)
+
+    async def _grants(self, principal: Principal) -> Sequence[Grant]:
+        """Return the recorded grants and the creation of each key, which earlier versions did not record."""
+        keys = [*await self._keys.list(principal), *await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS)]
+        created = (
+            Grant(key.created_by, key.principal_name, Action.KEY_CREATED, key.created_at, key.created_at)
+            for key in keys
         )
+        return [*created, *await self._history.grants(principal)]
 
     async def names(self, principal: Principal) -> Sequence[str]:
         """Return the names of all people and valid keys."""
@@ -53,3 +67,28 @@ class CredentialFinder:
 
 def _names(people: Sequence[Person], keys: Sequence[ApiKey]) -> Sequence[str]:
     return [*(person.email for person in people), *(key.principal_name for key in keys)]
+
+
+def _changed_accounts(name: str, grants: Iterable[Grant], valid: Container[str]) -> Sequence[tuple[str, datetime]]:
+    ranked = sorted(_follow(name, grants), key=lambda grant: (grant.action != Action.ROLE_CHANGED, grant.last_at))
+    by_account: dict[str, datetime] = {}
+    for grant in reversed(ranked):
+        by_account.setdefault(grant.account, grant.last_at)
+    return [(account, at) for account, at in by_account.items() if account in valid]
+
+
+def _follow(name: str, grants: Iterable[Grant]) -> Iterator[Grant]:
+    """Yield the grants by a name, and those that the affected accounts have made afterwards, and so on.
+
+    An intruder may use one key to create another, and then revoke the first.
+    """
+    by_author = defaultdict(list)
+    for grant in grants:
+        by_author[grant.changed_by].append(grant)
+    affected = [(datetime.min.replace(tzinfo=UTC), name)]  # a heap, so that each is visited with its earliest time
+    while affected:
+        since, author = heappop(affected)
+        for grant in by_author.pop(author, ()):
+            if grant.last_at >= since:
+                heappush(affected, (max(since, grant.first_at), grant.account))
+                yield grant

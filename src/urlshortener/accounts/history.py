@@ -1,14 +1,15 @@
 """The history of people and API keys: who has granted or removed access, and when."""
 
 import dataclasses
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 from functools import partial
+from typing import NamedTuple
 from uuid import uuid4
 
-from sqlalchemy import ColumnElement, Text, cast, func, literal, select, tuple_
+from sqlalchemy import ColumnElement, func, select, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.database.base import Database, columns_of, fetch_all
@@ -44,8 +45,21 @@ class AccountChange:
     id: str = field(default_factory=lambda: uuid4().hex)
 
 
+class Grant(NamedTuple):
+    """All changes with the same action that somebody has made to one account."""
+
+    changed_by: str
+    account: str
+    action: str
+    first_at: datetime
+    last_at: datetime
+
+
+_GRANTING = (Action.KEY_CREATED, Action.INVITED, Action.INVITED_AGAIN, Action.ROLE_CHANGED)
+
+
 async def record(connection: AsyncConnection, database: Database, change: AccountChange) -> None:
-    """Store a change, in the transaction that makes it. Storing it again has no effect, so retries are safe."""
+    """Store a change, in the transaction that makes it. Storing the same id again has no effect."""
     row = dataclasses.asdict(change)
     insert = database.insert(account_changes, list(row)).on_conflict_do_nothing()
     await connection.execute(insert, database.parameters([row]))
@@ -74,24 +88,14 @@ class AccountHistory:
         received = await self._read(principal, limit, _COLUMNS.account == name, *is_older)
         return sorted({*made, *received}, key=lambda change: (change.changed_at, change.id), reverse=True)[:limit]
 
-    async def last_changed_by(
-        self, principal: Principal, name: str, accounts: Collection[str]
-    ) -> Mapping[str, datetime]:
-        """Return when a person or key last changed each of these accounts. Those it never changed are left out.
-
-        Changes by the accounts that it has changed count too, because an intruder may use one key to create another.
-        """
+    async def grants(self, principal: Principal) -> Sequence[Grant]:
+        """Return who has given access to which account. This reads the whole history, and may take seconds."""
         principal.require(Role.ADMIN)
-        is_in_space = _COLUMNS.space == principal.space
-        authors = select(cast(literal(name), Text).label("name")).cte("authors", recursive=True)
-        authors = authors.union(select(_COLUMNS.account).where(_COLUMNS.changed_by == authors.c.name, is_in_space))
-        statement = (
-            select(_COLUMNS.account, func.max(_COLUMNS.changed_at))
-            .where(is_in_space, self._database.any_of(_COLUMNS.account, accounts))
-            .where(_COLUMNS.changed_by.in_(select(authors.c.name)))
-            .group_by(_COLUMNS.account)
-        )
-        return {row[0]: row[1] for row in await self._database.read(partial(fetch_all, statement=statement))}
+        pair = _COLUMNS.changed_by, _COLUMNS.account, _COLUMNS.action
+        times = func.min(_COLUMNS.changed_at), func.max(_COLUMNS.changed_at)
+        statement = select(*pair, *times).where(_COLUMNS.space == principal.space, _COLUMNS.action.in_(_GRANTING))
+        rows = await self._database.read_slowly(partial(fetch_all, statement=statement.group_by(*pair)))
+        return [Grant(*row) for row in rows]
 
     async def _read(
         self, principal: Principal, limit: int, *conditions: ColumnElement[bool]

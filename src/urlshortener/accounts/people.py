@@ -2,8 +2,9 @@
 
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 from uuid import UUID, uuid4
 
 from sqlalchemy import ColumnElement, and_, delete, exists, insert, select, update
@@ -71,22 +72,22 @@ class People:
         else:
             add_role = add_role.on_conflict_do_update(index_elements=key, set_={"role": role.value})
         invitation = {"digest": digest_of(token), "created_at": now, "expires_at": now + INVITATION_LIFETIME}
-        change = AccountChange(now, principal.name, Action.INVITED, email, role or Role.EDITOR)
 
         async def work(connection: AsyncConnection) -> None:
             await connection.execute(add_person, self._database.parameters([person]))
             id_ = (await connection.execute(select(people.c.id).where(people.c.email == email))).scalar_one()
+            if await connection.scalar(select(exists().where(sessions.c.digest == invitation["digest"]))):
+                return  # an earlier attempt was committed
             known = await _read_members(connection, people.c.id == id_)
             member = {"space": FIRST_SPACE, "person_id": id_, "role": (role or Role.EDITOR).value}
             await connection.execute(add_role, self._database.parameters([member]))
             await connection.execute(delete(sessions).where(sessions.c.person_id == id_, _IS_UNUSED))
             await connection.execute(insert(sessions).values(**invitation, person_id=id_))
-            invited = replace(change, action=Action.INVITED_AGAIN, role=None) if known else change
+            change = partial(AccountChange, self._now(), principal.name, account=email)  # the time after locking
+            invited = change(Action.INVITED_AGAIN) if known else change(Action.INVITED, role=role or Role.EDITOR)
             await record(connection, self._database, invited)
             if known and replace_role and role not in (None, known[0].role):
-                await record(
-                    connection, self._database, AccountChange(now, principal.name, Action.ROLE_CHANGED, email, role)
-                )
+                await record(connection, self._database, change(Action.ROLE_CHANGED, role=role))
 
         await self._database.write(work)
         return token

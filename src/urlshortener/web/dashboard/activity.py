@@ -26,7 +26,7 @@ from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity_rows import AccountEntry, ActivityRows, Entry, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
 from urlshortener.web.dashboard.forms import read_form
-from urlshortener.web.dashboard.render import reader_zone, redirect, render
+from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
 _SEARCHED_CHANGES = 30  # of each link, to find out who has set a URL
@@ -67,6 +67,7 @@ class ActivityPage:
             names=[] if name and page.rows else _suggested(await self._credentials.names(principal)),
             page_url=_current_url(request),
             credentials=name and await self._credentials.find(principal, name),
+            first_account=page_start(request, "accounts"),
             page=page,
             links=await self._links.get_many(
                 principal, {entry.code for row in page.link_rows for entry in row.examples}

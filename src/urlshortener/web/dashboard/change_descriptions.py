@@ -44,7 +44,7 @@ _ACCOUNT_ACTIONS: Mapping[str, Message] = {
     Action.KEY_CREATED: Message("created this API key with the role %(role)s"),
     Action.KEY_REVOKED: Message("revoked this API key"),
     Action.INVITED: Message("invited this person with the role %(role)s"),
-    Action.INVITED_AGAIN: Message("created a password reset link for this person"),
+    Action.INVITED_AGAIN: Message("created a new invitation or reset link for this person"),
     Action.INVITATION_USED: Message("used an invitation or reset link to set a password"),
     Action.PASSWORD_CHANGED: Message("changed their password"),
     Action.ROLE_CHANGED: Message("changed the role to %(role)s"),

@@ -14,17 +14,13 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import KEYS
 from urlshortener.web.dashboard.forms import parse_id, read_form
+from urlshortener.web.dashboard.labels import ROLE_DESCRIPTIONS
 from urlshortener.web.dashboard.link_form import error_messages, read_end
 from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render, undo_url
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_REVOKED_KEYS = 20
 _USUAL_DAYS = (30, 90, 365)  # suggested for the validity of a key
-_ROLES = {
-    Role.EDITOR: Message("Editor: create, change and delete links"),
-    Role.VIEWER: Message("Viewer: only read"),
-    Role.ADMIN: Message("Admin: also manage people and keys"),
-}
 
 
 class KeyPages:
@@ -45,7 +41,7 @@ class KeyPages:
         if "revoke" in form:
             return await self._revoke(principal, form)
         try:
-            role = Role(form["role"]) if form.get("role") in _ROLES else Role.VIEWER
+            role = Role(form["role"]) if form.get("role") in ROLE_DESCRIPTIONS else Role.VIEWER
             end = read_end(form["end"], reader_zone(request)) if form.get("end") else None
             _, secret = await self._keys.create(principal, form.get("name", ""), role, end)
         except InvalidRequest as error:
@@ -86,7 +82,7 @@ class KeyPages:
             revoked=request.query_params.get("revoked", ""),
             keys=await self._keys.list(principal),
             revoked_keys=await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS),
-            roles=_ROLES,
+            roles=ROLE_DESCRIPTIONS,
             today=today,
             usual_ends={days: today + timedelta(days) for days in _USUAL_DAYS},
             origin=origin,

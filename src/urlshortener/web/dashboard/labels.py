@@ -23,6 +23,11 @@ ROLE_NAMES: Mapping[str, Message] = {
     Role.EDITOR: Message("Editor"),
     Role.ADMIN: Message("Admin"),
 }
+ROLE_DESCRIPTIONS = {
+    Role.EDITOR: Message("Editor: create, change and delete links"),
+    Role.VIEWER: Message("Viewer: read only"),
+    Role.ADMIN: Message("Admin: also manage people and keys"),
+}
 
 DIMENSION_NAMES = {
     "source": Message("Referrer"),

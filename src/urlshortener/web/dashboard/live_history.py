@@ -7,7 +7,9 @@ from typing import NamedTuple
 
 SHOWN_SECONDS = 60
 MAX_LINKS = 5
-_MAX_RECENT_LINKS = 25  # more than are shown, because a sample does not say in which order its links were clicked
+# A sample does not say in which order its links were clicked, so the page looks up the times of more than it shows.
+# If even more links were clicked between two samples, it shows some of them, but perhaps not the last ones.
+_MAX_RECENT_LINKS = 25
 
 
 class _Sample(NamedTuple):

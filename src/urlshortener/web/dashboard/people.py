@@ -13,17 +13,11 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import HOME, PEOPLE
 from urlshortener.web.dashboard.forms import parse_id, read_form
-from urlshortener.web.dashboard.labels import ROLE_NAMES
+from urlshortener.web.dashboard.labels import ROLE_DESCRIPTIONS, ROLE_NAMES
 from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.render import ask_to_confirm, redirect, render, undo_url
 from urlshortener.web.dashboard.sign_in import INVITATION
 from urlshortener.web.public_url import PublicUrl
-
-_ROLES = {
-    Role.EDITOR: Message("Editor: create, change and delete links"),
-    Role.VIEWER: Message("Viewer: only read"),
-    Role.ADMIN: Message("Admin: also manage people and keys"),
-}
 
 
 class PeoplePages:
@@ -41,7 +35,7 @@ class PeoplePages:
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Invite or remove a person, or change their role. With the field `own`, open the invitation at once."""
         form = await read_form(request)
-        role = Role(form["role"]) if form.get("role") in _ROLES else None
+        role = Role(form["role"]) if form.get("role") in ROLE_DESCRIPTIONS else None
         if "remove" in form:
             return await self._remove(principal, form)
         if "change" in form and role:
@@ -126,5 +120,5 @@ class PeoplePages:
             removed=removed,
             has_old_password=any(person.has_password for person in people if person.email == invited_again),
             people=people,
-            roles=_ROLES,
+            roles=ROLE_DESCRIPTIONS,
         )

@@ -31,8 +31,8 @@ _YEARS = range(1970, 9000)  # other years may overflow when they are converted t
 class _Outcome(Enum):
     """What will happen to a link. The preview has these headings, in this order."""
 
-    REVIEW = Message("Must be checked afterwards")
-    REVERTED = Message("Will get their earlier values back")
+    REVIEW = Message("Check these afterwards")
+    REVERTED = Message("Will be reverted")
     RESTORED = Message("Will be restored")
     ENABLED = Message("Will be enabled")
     DISABLED = Message("Will be disabled")
@@ -143,9 +143,9 @@ class UndoPage:
         return response
 
 
-def _by_outcome(plans: Sequence[UndoPlan]) -> Mapping[Message, Sequence[UndoPlan]]:
+def _by_outcome(plans: Sequence[UndoPlan]) -> Mapping[_Outcome, Sequence[UndoPlan]]:
     groups = {outcome: [plan for plan in plans if _outcome(plan) is outcome] for outcome in _Outcome}
-    return {outcome.value: group for outcome, group in groups.items() if group}
+    return {outcome: group for outcome, group in groups.items() if group}
 
 
 def _outcome(plan: UndoPlan) -> _Outcome:
