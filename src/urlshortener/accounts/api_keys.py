@@ -141,7 +141,8 @@ class ApiKeys:
         statement = update(api_keys).where(is_selected, api_keys.c.role != role.value).values(role=role.value)
 
         async def work(connection: AsyncConnection) -> Sequence[ApiKey]:
-            for name in await connection.scalars(statement.returning(api_keys.c.name)):
+            name = await connection.scalar(statement.returning(api_keys.c.name))
+            if name is not None:
                 account = KEY_NAME_PREFIX + name
                 change = AccountChange(self._now(), principal.name, Action.ROLE_CHANGED, account, role, principal.space)
                 await record(connection, self._database, change)

@@ -39,34 +39,34 @@ class CredentialFinder:
 
     async def find(self, principal: Principal, name: str) -> Credentials:
         """Return the credentials of a person or key."""
-        people, keys = await self._read(principal)
+        people, keys = await self._people.list(principal), await self._keys.list(principal)
         try:
-            changed = _changed_accounts(name, await self._grants(principal), {*_names(people, keys)} - {name})
+            grants = await self._grants(principal, keys)
+            changed = _changed_accounts(name, grants, {*self._valid_names(people, keys)} - {name})
         except StoreUnavailable:  # an intruder must not be able to prevent an undo by making many changes
             changed = None
-        own_people = [person for person in people if person.email == name]
-        return Credentials(own_people, [key for key in keys if key.principal_name == name], changed)
-
-    async def _grants(self, principal: Principal) -> Sequence[Grant]:
-        """Return the recorded grants and the creation of each key, which earlier versions did not record."""
-        keys = [*await self._keys.list(principal), *await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS)]
-        created = (
-            Grant(key.created_by, key.principal_name, Action.KEY_CREATED, key.created_at, key.created_at)
-            for key in keys
+        return Credentials(
+            [person for person in people if person.email == name],
+            [key for key in keys if key.principal_name == name and key.is_valid(self._now())],
+            changed,
         )
-        return [*created, *await self._history.grants(principal)]
 
     async def names(self, principal: Principal) -> Sequence[str]:
         """Return the names of all people and valid keys."""
-        return _names(*await self._read(principal))
+        return self._valid_names(await self._people.list(principal), await self._keys.list(principal))
 
-    async def _read(self, principal: Principal) -> tuple[Sequence[Person], Sequence[ApiKey]]:
-        people, keys = await self._people.list(principal), await self._keys.list(principal)
-        return people, [key for key in keys if key.is_valid(self._now())]
+    async def _grants(self, principal: Principal, keys: Sequence[ApiKey]) -> Sequence[Grant]:
+        """Return the recorded grants and the creation of each key, which earlier versions did not record."""
+        revoked = await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS)
+        created = (
+            Grant(key.created_by, key.principal_name, Action.KEY_CREATED, key.created_at, key.created_at)
+            for key in (*keys, *revoked)
+        )
+        return [*created, *await self._history.grants(principal)]
 
-
-def _names(people: Sequence[Person], keys: Sequence[ApiKey]) -> Sequence[str]:
-    return [*(person.email for person in people), *(key.principal_name for key in keys)]
+    def _valid_names(self, people: Sequence[Person], keys: Sequence[ApiKey]) -> Sequence[str]:
+        now = self._now()
+        return [*(person.email for person in people), *(key.principal_name for key in keys if key.is_valid(now))]
 
 
 def _changed_accounts(name: str, grants: Iterable[Grant], valid: Container[str]) -> Sequence[tuple[str, datetime]]:

@@ -25,7 +25,7 @@ class Action(StrEnum):
     KEY_CREATED = "key_created"
     KEY_REVOKED = "key_revoked"
     INVITED = "invited"
-    INVITED_AGAIN = "invited_again"  # whoever has the new link can replace the person's password
+    INVITED_AGAIN = "invited_again"  # the new link can be used to replace the person's password
     INVITATION_USED = "invitation_used"  # to set a password
     PASSWORD_CHANGED = "password_changed"  # noqa: S105 (not a password)
     ROLE_CHANGED = "role_changed"
@@ -91,10 +91,10 @@ class AccountHistory:
     async def grants(self, principal: Principal) -> Sequence[Grant]:
         """Return who has given access to which account. This reads the whole history, and may take seconds."""
         principal.require(Role.ADMIN)
-        pair = _COLUMNS.changed_by, _COLUMNS.account, _COLUMNS.action
+        group = _COLUMNS.changed_by, _COLUMNS.account, _COLUMNS.action
         times = func.min(_COLUMNS.changed_at), func.max(_COLUMNS.changed_at)
-        statement = select(*pair, *times).where(_COLUMNS.space == principal.space, _COLUMNS.action.in_(_GRANTING))
-        rows = await self._database.read_slowly(partial(fetch_all, statement=statement.group_by(*pair)))
+        statement = select(*group, *times).where(_COLUMNS.space == principal.space, _COLUMNS.action.in_(_GRANTING))
+        rows = await self._database.read_slowly(partial(fetch_all, statement=statement.group_by(*group)))
         return [Grant(*row) for row in rows]
 
     async def _read(

@@ -20,7 +20,7 @@ from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redir
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_REVOKED_KEYS = 20
-_USUAL_DAYS = (30, 90, 365)  # suggested for the validity of a key
+_SUGGESTED_LIFETIME_DAYS = (30, 90, 365)
 
 
 class KeyPages:
@@ -84,7 +84,7 @@ class KeyPages:
             revoked_keys=await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS),
             roles=ROLE_DESCRIPTIONS,
             today=today,
-            usual_ends={days: today + timedelta(days) for days in _USUAL_DAYS},
+            suggested_dates={days: today + timedelta(days=days) for days in _SUGGESTED_LIFETIME_DAYS},
             origin=origin,
             example=example,
             general_example=_example(origin, "KEY", Role.EDITOR),

@@ -94,6 +94,5 @@ class RecentLinks:
 
     def latest(self) -> Sequence[str]:
         """Return the codes of the links that were clicked last, oldest click first."""
-        return sorted(self._clicked_at, key=lambda code: (self._clicked_at[code], self._clicks[code]))[
-            -_MAX_RECENT_LINKS:
-        ]
+        codes = sorted(self._clicked_at, key=lambda code: (self._clicked_at[code], self._clicks[code]))
+        return codes[-_MAX_RECENT_LINKS:]

@@ -42,6 +42,7 @@ class LiveCounts:
     waiting: int | None
     hours: Sequence[tuple[datetime, int]]  # the start of each of the last 24 hours, and its clicks by people
     hours_of_yesterday: int  # how many of these hours are before today
+    most_clicked: Mapping[str, int]  # by code, without bots
     has_other_spaces: bool
     is_current: bool = True
 
@@ -96,7 +97,6 @@ class LivePage:
         self._counts: LiveCounts | None = None
         self._history = LiveHistory()
         self._recent_links = RecentLinks()
-        self._most_clicked: Mapping[str, int] = {}
         self._unknown_at = float("-inf")  # the last time at which the number of waiting clicks was unknown
 
     async def show(self, request: Request, principal: Principal) -> Response:
@@ -135,7 +135,7 @@ class LivePage:
         """Deleted links are left out."""
         if not self._counts or not self._counts.is_current:
             return _ListedLinks(is_available=False)
-        most_clicked = self._most_clicked
+        most_clicked = self._counts.most_clicked
         try:
             async with asyncio.timeout(_MAX_LOOKUP_SECONDS):
                 # This order is up to a minute old, so add the links that were clicked since then.
@@ -159,7 +159,7 @@ class LivePage:
             today, waiting = await self._explainer.count_today()
             by_link = await self._analytics.clicks_of_today()
             self._recent_links.add(loop_time, by_link)
-            self._most_clicked = await self._rank_without_bots(by_link)
+            most_clicked = await self._rank_without_bots(by_link)
             hours = await self._analytics.hourly_clicks_of_all_spaces()
             has_other_spaces = await self._analytics.has_other_spaces()
         except Unavailable:
@@ -171,7 +171,9 @@ class LivePage:
             self._unknown_at = loop_time
         hours, calendar = hours[-_SHOWN_HOURS:], self._analytics.calendar
         of_yesterday = sum(start.astimezone(calendar.zone).date() < calendar.today for start, _ in hours)
-        self._counts = LiveCounts(self._now(), today.clicks, today.bots, waiting, hours, of_yesterday, has_other_spaces)
+        self._counts = LiveCounts(
+            self._now(), today.clicks, today.bots, waiting, hours, of_yesterday, most_clicked, has_other_spaces
+        )
         self._history.add(loop_time, today.clicks, waiting or 0)
 
     async def _rank_without_bots(self, by_link: Mapping[str, int]) -> Mapping[str, int]:
