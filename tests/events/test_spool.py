@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
+from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from tests.events.long_spool import create_dead_spool, measure_drain
 from urlshortener.events.spool.spool import Spool, SpoolBatch
@@ -528,10 +528,11 @@ class SpoolModel(RuleBasedStateMachine):
             assert not set(identities(batch)) & {i for out in self.out for i in identities(out)}
             self.out.append(batch)
 
-    @precondition(lambda self: self.out)
-    @rule(data=st.data())
-    def finish(self, data: st.DataObject) -> None:
-        self._finish(self.out.pop(data.draw(st.integers(0, len(self.out) - 1))))
+    @rule(position=st.integers(0, 24))
+    def finish(self, position: int) -> None:
+        # No precondition: the same steps do not always take the same batches, and Hypothesis would report that.
+        if self.out:
+            self._finish(self.out.pop(position % len(self.out)))
 
     @rule()
     def rewind(self) -> None:
