@@ -2,7 +2,6 @@
 
 import argparse
 import asyncio
-import gc
 import importlib
 import os
 import sys
@@ -18,6 +17,7 @@ from urlshortener import __version__
 from urlshortener.errors import ConfigError, InvalidRequest, Unavailable
 from urlshortener.links.selection import STATES
 from urlshortener.principal import Role
+from urlshortener.server.garbage_collection import collect_rarely
 from urlshortener.settings import TABLE, Settings
 
 _INTERRUPTED_EXIT_CODE = 130  # as shells report a process that SIGINT has ended
@@ -74,7 +74,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     back end is unavailable, 78 for an invalid configuration, 130 after Ctrl-C.
     """
     parsed = _parser().parse_args(arguments)
-    gc.set_threshold(20_000)  # collect garbage less often: imports and bulk creates allocate many objects
+    collect_rarely()
     os.umask(0o077)  # new files can contain links and visitors' data, so only their owner may read them
     try:
         sys.exit(_run(parsed, _read_settings(parsed.command)))

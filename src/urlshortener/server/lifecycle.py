@@ -14,13 +14,13 @@ progress are cancelled. After three quarters, everything that is still running i
 
 import asyncio
 import contextlib
-import gc
 import signal
 from collections.abc import Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager
 from datetime import timedelta
 from typing import Any
 
+from urlshortener.server.garbage_collection import freeze_startup_objects
 from urlshortener.server.listener import Listener, accepting
 from urlshortener.server.readiness import Readiness
 from urlshortener.server.systemd import notify_ready
@@ -67,7 +67,7 @@ async def serve(
         try:
             service_tasks = await _unless_stopped(started.enter_async_context(service), signals, stop_timeout)
             if service_tasks is not None:
-                _limit_garbage_collection()
+                freeze_startup_objects()
                 readiness.set_ready()
                 notify_ready()
                 LOG.info("ready", extra={"urls": [listener.url for listener in listeners]})
@@ -81,16 +81,6 @@ async def serve(
             await _finish(stopping, ends_at - stop_timeout.total_seconds() / 4, ends_at)
     LOG.info("stopped", extra={"exit_code": exit_code})
     return exit_code
-
-
-def _limit_garbage_collection() -> None:
-    """Reduce the time for which the garbage collector blocks the event loop.
-
-    Existing objects are excluded, because they live as long as the process, and scanning a hundred thousand of them
-    takes tens of milliseconds.
-    """
-    gc.collect()
-    gc.freeze()
 
 
 async def _drain(readiness: Readiness, signals: _Signals, delay: timedelta) -> None:

@@ -3,6 +3,8 @@
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
 
+from starlette.requests import Request
+from starlette.responses import Response
 from starlette.routing import Route
 
 from urlshortener.accounts.api_keys import ApiKeys
@@ -16,6 +18,7 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.findings import Finding
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Role
+from urlshortener.server.garbage_collection import collect_soon
 from urlshortener.web.auth import ApiKeyAuth
 from urlshortener.web.dashboard import (
     ACCOUNT,
@@ -116,4 +119,15 @@ def dashboard_routes(
         sign_in.protect(IMPORT_RESULT, imports.show_links, role=Role.EDITOR),
         sign_in.protect("/ui/qr/{code:path}.{file_type}", pages.show_qr_code),
     ]
-    return [static_route(), *(with_compression(translated(route)) for route in routes)]
+    return [static_route(), *(_with_garbage_collection(with_compression(translated(route))) for route in routes)]
+
+
+def _with_garbage_collection(route: Route) -> Route:
+    """Return a route that collects garbage after each response, because a page leaves many reference cycles."""
+
+    async def endpoint(request: Request) -> Response:
+        response: Response = await route.endpoint(request)
+        collect_soon()
+        return response
+
+    return Route(route.path, endpoint, methods=route.methods)
