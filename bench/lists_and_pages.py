@@ -91,8 +91,8 @@ _ORDERS_AND_TOTALS = {
     "total of a search that matches 1 link in 16": "q=page/a&total=true",
 }
 _SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
-    "a common word and a common letter that never occur together": "/ui?q=unused+i",
-    "a tag of 1 link in 4, all without clicks, most clicks": "/ui?tag=unused&sort=clicks",
+    "a search that matches 1 link in 4, all without clicks, most clicks": "/ui?q=unused&sort=clicks",
+    "a tag of 60,000 old links, last changed": "/ui?tag=imported&sort=changed",
 }
 _SEARCHES = 400
 
@@ -232,12 +232,14 @@ def _pages(count: int) -> Mapping[str, str]:
         "a word that every link has, and two characters without a match": "/ui?q=newsletter+zz",
         "two short words, 27,000 matches each and 450 together": "/ui?q=7a+3c",
         "a common word and a common short word that no link has both": "/ui?q=unused+im",
+        "a common word and a common letter that never occur together": "/ui?q=unused+i",
         "two single letters": "/ui?q=u+i",
         "two characters that every link has, most clicks": "/ui?q=ex&sort=clicks",
         "two words that no link has both": "/ui?q=newsletter+giraffe",
         "two words, 60,000 matches, all old": "/ui?q=newsletter+imported",
         "most clicks": "/ui?sort=clicks",
         "a tag of 1 link in 8, most clicks": "/ui?tag=shop&sort=clicks",
+        "a tag of 1 link in 4, all without clicks, most clicks": "/ui?tag=unused&sort=clicks",
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
         "settings of a link": f"/ui/links/{traffic.code_of(count)}?tab=settings",
         "clicks of a tag": f"/ui/tags/{_TAG}",

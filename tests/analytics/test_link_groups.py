@@ -317,7 +317,7 @@ async def test_stored_sums_in_an_unknown_format_are_ignored(zoo: Zoo) -> None:
 async def test_an_error_for_one_tag_does_not_stop_the_others(zoo: Zoo) -> None:
     for code in CODES:
         await zoo.set_tags(code, "animals", *(["pets"] if code != "fox" else []))
-    with patch.object(zoo.index, "find_codes", side_effect=[StoreUnavailable(Message("Too slow.")), ["cat"]]):
+    with patch.object(zoo.index, "find_most_clicked", side_effect=[StoreUnavailable(Message("Too slow.")), ["cat"]]):
         await zoo.store()
     assert [(await zoo.stored.load(tag)).codes for tag in ("animals", "pets")] == [(), ("cat",)]
 

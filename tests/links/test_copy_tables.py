@@ -98,7 +98,7 @@ async def test_the_schema_lists_every_table_of_the_database(databases: tuple[Dat
 
     for database in databases:
         own = {name for name in await database.long_transaction(work) if not name.startswith("links_search")}
-        assert own == {*metadata.tables, "alembic_version"}
+        assert own == {*metadata.tables, "alembic_version", "link_tags"}  # triggers fill link_tags
 
 
 async def test_a_database_in_use_is_not_changed(databases: tuple[Database, Database]) -> None:

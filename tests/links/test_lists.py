@@ -32,6 +32,10 @@ _TITLES = None, "Summer SALE", "GRÖßE [x]*", "Προσφορές", "夏のセ�
 _FILTERS: Sequence[tuple[LinkFilter, Callable[[Link], bool]]] = (
     (LinkFilter(tag="often"), lambda link: "often" in link.tags),
     (LinkFilter(tag="old"), lambda link: "old" in link.tags),
+    (LinkFilter(tag="often", space=""), lambda link: "often" in link.tags),
+    (LinkFilter(tag="often", space="", state="disabled"), lambda link: "often" in link.tags and not link.enabled),
+    (LinkFilter(tag="often", space="", state="deleted"), lambda link: "often" in link.tags),
+    (LinkFilter("b.ex", tag="often", space=""), lambda link: "often" in link.tags and "b.ex" in link.target),
     (LinkFilter("mer sale"), lambda link: link.title == _TITLES[1]),
     (LinkFilter("größe [X]*"), lambda link: link.title == _TITLES[2]),
     (LinkFilter("ΠΡΟΣΦΟΡΈ"), lambda link: link.title == _TITLES[3]),
@@ -151,8 +155,9 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
         expected = [link.code for link in matches]
         assert expected, selection
         assert await catalogue.read_all_pages(3, selection, sort) == expected, (selection, sort)
-        total = (await catalogue.store.page(3, None, selection, sort)).total
-        assert total == len(expected) or (total is None and len(expected) > 3), (selection, sort)
+        page = await catalogue.store.page(3, None, selection, sort)
+        assert page.total == len(expected) or (page.total is None and len(expected) > 3), (selection, sort)
+        assert page.min_total <= len(expected), (selection, sort)
         if sort == CREATED:
             assert await catalogue.store.count(selection) == len(expected), selection
             assert await catalogue.store.count(selection, 4) == min(4, len(expected)), selection
@@ -222,3 +227,6 @@ async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
                 if (terms := await database.search.expand(short, fetch)) is not None:
                     together = database.search.look_up_texts([[short, "example"]], SearchScope(), {short: terms})
                     assert await find(together) == with_index, short
+                elif kind == "postgresql":
+                    in_groups = database.search.look_up_texts([["example"]], SearchScope(letter=short), {})
+                    assert await find(in_groups) == with_index, short

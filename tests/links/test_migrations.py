@@ -17,11 +17,12 @@ from urlshortener.database import migrations, postgresql, sqlite
 from urlshortener.database.base import Database
 from urlshortener.database.migrations import MigrationOutcome, newest
 from urlshortener.database.postgresql_connect import Servers
-from urlshortener.database.schema import links, metadata
+from urlshortener.database.schema import link_clicks, links, metadata
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links.link import Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
+from urlshortener.links.tags import TagSummary
 
 T = TypeVar("T")
 NEWEST = newest()
@@ -100,10 +101,8 @@ async def test_the_migrations_create_the_tables_that_schema_py_defines(empty_dat
 
 
 def _is_comparable(_: object, name: str | None, *__: object) -> bool:
-    """Exclude the search indexes, and indexes of expressions, which Alembic cannot compare."""
-    return name not in ("links_lookup_code", "links_tags", "links_tagged") and not (name or "").startswith(
-        "links_search"
-    )
+    """Exclude the tables that triggers fill, and indexes of expressions, which Alembic cannot compare."""
+    return not (name or "").startswith(("links_lookup_code", "links_search", "link_tags"))
 
 
 async def test_existing_codes_that_differ_only_in_case_keep_their_links(empty_database: EmptyDatabase) -> None:
@@ -213,6 +212,21 @@ async def test_existing_links_are_found_by_their_tags(empty_database: EmptyDatab
             ["cat"],
             [],
         ]
+
+
+async def test_existing_links_and_clicks_are_added_up_by_tag(empty_database: EmptyDatabase) -> None:
+    async def create(connection: AsyncConnection) -> None:
+        await connection.run_sync(migrations.upgrade_to, "0032")
+        times = {"created_at": NOW, "updated_at": NOW, "touched_at": NOW}
+        for code, tags, deleted_at in (("cat", ("a", "b"), None), ("dog", ("a",), None), ("fox", ("a", "c"), NOW)):
+            values = {"id": draft().id, "code": code, "target": "https://example.com/", "tags": tags}
+            await connection.execute(sa.insert(links).values(**values, **times, deleted_at=deleted_at))
+        await connection.execute(sa.insert(link_clicks).values(code="dog", clicks=7, last_click_at=NOW))
+
+    await empty_database.do(create)
+    await empty_database.migrate()
+    async with opened(SqlLinkRepository(empty_database.connect())) as store:
+        assert await store.tag_summaries("", 10) == [TagSummary("a", 2, 7), TagSummary("b", 1, 0)]
 
 
 async def test_a_migration_fails_if_the_database_is_unreachable() -> None:

@@ -12,9 +12,12 @@ import pytest
 import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from tests.links.stores import NOW, draft, later, migrated_database, opened
+from tests.links.stores import NOW, draft, later, migrated_copy, migrated_database, migrated_file, opened, servers
+from tests.local_servers.postgresql import Postgresql
 from urlshortener.database.base import Database
+from urlshortener.database.postgresql import PostgresqlDatabase
 from urlshortener.database.schema import idempotency_keys, link_clicks, links
+from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.links.link import Change
 from urlshortener.links.selection import CLICKS, LAST_CLICK, LinkFilter, PageCursor
 from urlshortener.links.sql_repository import SqlLinkRepository
@@ -25,6 +28,10 @@ Work = Callable[[AsyncConnection], Awaitable[T]]
 ROWS = 50_000
 _FIRST_SPACE = LinkFilter(space=FIRST_SPACE)
 _SQLITE_NAMES = {"links_code_key": "sqlite_autoindex_links_2"}  # SQLite numbers the indexes of constraints
+
+# Filling a database takes 10 s, so each test gets a copy.
+_filled_file: list[bytes] = []
+_filled_templates: dict[Postgresql, str] = {}
 
 
 class RecordingDatabase:
@@ -78,13 +85,36 @@ class RecordingDatabase:
 @pytest.fixture(params=["sqlite", "postgresql"])
 async def database(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[RecordingDatabase]:
     """50,000 links with idempotency keys. A tenth of the links are deleted."""
-    made = await migrated_database(request.param, request, tmp_path)
-    for first in range(0, ROWS, 5_000):
-        await made.long_transaction(_filling(range(first, first + 5_000)))
-    if request.param == "postgresql":  # as autovacuum does; SQLite has no statistics in production either
-        await made.write(_analysing)
+    made = await (_sqlite_copy(tmp_path) if request.param == "sqlite" else _postgresql_copy(request))
     async with opened(SqlLinkRepository(made)):
         yield RecordingDatabase(made)
+
+
+async def _sqlite_copy(folder: Path) -> Database:
+    path = await migrated_file(folder)
+    if not _filled_file:
+        await _fill(SqliteDatabase(path))
+        _filled_file.append(path.read_bytes())
+    path.write_bytes(_filled_file[0])
+    return SqliteDatabase(path)
+
+
+async def _postgresql_copy(request: pytest.FixtureRequest) -> Database:
+    server = request.getfixturevalue("postgresql")
+    if server not in _filled_templates:
+        filled = await migrated_copy(server, request)
+        await _fill(PostgresqlDatabase(servers(filled, server)))
+        _filled_templates[server] = server.fresh_database(filled)
+    name = server.fresh_database(_filled_templates[server])
+    request.addfinalizer(lambda: server.drop_database(name))
+    return PostgresqlDatabase(servers(name, server))
+
+
+async def _fill(database: Database) -> None:
+    for first in range(0, ROWS, 5_000):
+        await database.long_transaction(_filling(range(first, first + 5_000)))
+    await database.write(_analysing_postgresql)
+    await database.close()
 
 
 def _filling(numbers: range) -> Work[None]:
@@ -126,8 +156,9 @@ async def _tagging_sampled_links(connection: AsyncConnection) -> None:
         await connection.execute(sa.update(links).where(links.c.id < UUID(int=count)).values(tags=tags))
 
 
-async def _analysing(connection: AsyncConnection) -> None:
-    await connection.execute(sa.text("ANALYZE"))
+async def _analysing_postgresql(connection: AsyncConnection) -> None:
+    if connection.dialect.name == "postgresql":  # as autovacuum does; SQLite has no statistics in production either
+        await connection.execute(sa.text("ANALYZE"))
 
 
 async def test_every_statement_uses_an_index(database: RecordingDatabase) -> None:
@@ -179,16 +210,14 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
     ):
         await store.page(100, selection=replace(selection, space=FIRST_SPACE))
         assert re.search(index, await database.plan(-1)), selection
-    await store.tags(100)
-    assert re.search("links_tags|links_tagged", await database.plan(-1))
     await store.page(100, selection=LinkFilter("example", space=FIRST_SPACE), sort=CLICKS)
     assert "link_clicks_most" in await database.plan(-1)
     await database.long_transaction(_tagging_sampled_links)
     store = SqlLinkRepository(database)  # without the previous sample
-    # The most clicked links have neither tag. Reading all clicks only beats sorting if most links have the tag.
-    for tag, expected in (("common", "link_clicks_most"), ("some", "Sort|TEMP B-TREE")):
-        await store.page(100, selection=LinkFilter(tag=tag, space=FIRST_SPACE), sort=CLICKS)
-        assert re.search(expected, await database.plan(-1)), tag
+    # The most clicked links have neither text. Reading all clicks only beats sorting if most links have the text.
+    for text, expected in (("common", "link_clicks_most"), ("some", "Sort|TEMP B-TREE")):
+        await store.page(100, selection=LinkFilter(text, space=FIRST_SPACE), sort=CLICKS)
+        assert re.search(expected, await database.plan(-1)), text
     await store.page(100, selection=LinkFilter(tag="common", space=FIRST_SPACE))  # only old links have the tag
     assert "links_search_tags" in await database.plan(-1)
     await store.page(100, selection=LinkFilter(created_before=later(50), space=FIRST_SPACE), sort="changed")
@@ -232,6 +261,37 @@ async def test_postgresql_does_not_compute_trigrams_during_a_search(database: Re
         assert not re.search("Filter: .*links_search_(trigrams|other_endings)", plan), plan
 
 
+async def test_the_links_of_a_tag_are_read_in_the_order_of_their_clicks(database: RecordingDatabase) -> None:
+    tag_links = sa.update(links).where(links.c.id < UUID(int=3_000)).values(tags=["old"])
+    await database.long_transaction(lambda connection: connection.execute(tag_links))
+    await database.long_transaction(_analysing_postgresql)
+    for sort, index in ((CLICKS, "link_tags_most"), (LAST_CLICK, "link_tags_latest")):
+        page = await SqlLinkRepository(database).page(10, None, replace(_FIRST_SPACE, tag="old"), sort)
+        plan = await database.plan()
+        assert page.links[0].code == "code2999"
+        assert index in plan and not re.search("Sort|TEMP B-TREE|Seq Scan", plan), plan
+
+
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+async def test_postgresql_looks_up_a_letter_together_with_a_common_word(database: RecordingDatabase) -> None:
+    """In the sample, many links have the word, many others have the letter, and none has both."""
+    store = SqlLinkRepository(database)
+    titles = {
+        **dict.fromkeys(range(20, 50), "Plan"),
+        **dict.fromkeys(range(11, 19), "B"),
+        777: "Plan B",
+        778: "Plan ÖB",
+    }
+    for number, title in titles.items():
+        await store.change(f"code{number}", Change(title=title), NOW)
+    for domain in (None, "example.com"):
+        page = await store.page(10, None, LinkFilter("plan b", by_words=True, domain=domain, space=FIRST_SPACE))
+        plan = await database.plan(-1)
+        assert [link.code for link in page.links] == ["code778", "code777"]
+        assert re.search("Index Cond: .*@>.*&&", plan), plan
+        assert not re.search("Seq Scan|Filter: .*links_search_(trigrams|other_endings)", plan), plan
+
+
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 async def test_sqlite_counts_many_matches_with_the_search_text_index(database: RecordingDatabase) -> None:
     await database.long_transaction(lambda connection: connection.execute(sa.update(links).values(expires_at=NOW)))
@@ -261,7 +321,7 @@ async def test_a_search_is_not_repeated_for_each_link_right_after_an_import(
 async def test_clicks_are_read_only_once_if_postgresql_expects_too_few_matches(database: RecordingDatabase) -> None:
     """The tag is newer than the statistics, and its links have the fewest clicks."""
     await database.long_transaction(_tagging_sampled_links)
-    selection = LinkFilter("code", tag="some", created_before=later(100), space=FIRST_SPACE)
+    selection = LinkFilter("some", created_before=later(100), space=FIRST_SPACE)
     assert len((await SqlLinkRepository(database).page(10, selection=selection, sort=CLICKS)).links) == 10
     plan = await database.plan(-1)
     assert "Sort" in plan

@@ -293,7 +293,7 @@ async def test_the_clicks_of_the_smallest_tags_are_added_up(
     await LinkClicks(connections).save([LinkStats(code, count + 1, 1, 0, NOW) for code, count in clicks.items()])
     a, b, c = TagSummary("a", 2, 3), TagSummary("b", 2, 3), TagSummary("c", 1, 0)
     assert await store.tag_summaries("", 10) == [a, b, c]
-    for limit, value in {"_MAX_LINKS_PER_TAG": 2, "_MAX_LINKS_PER_PAGE": 6}.items():
+    for limit, value in {"_MAX_LINKS_PER_TAG": 1, "_MAX_LINKS_PER_PAGE": 2}.items():
         with monkeypatch.context() as patch:
             patch.setattr(sql_tags, limit, value)
-            assert await store.tag_summaries("", 10) == [TagSummary("a"), b, c]
+            assert await store.tag_summaries("", 10) == [TagSummary("a"), TagSummary("b"), c]

@@ -171,6 +171,8 @@ def update_top_links(record: dict[str, int], clicks: Mapping[str, int]) -> bool:
 def merge(records: Iterable[DayRecord]) -> DayRecord:
     """Sum the records of several days, and keep only the most frequent values. Quarter-hours are left out."""
     total = sum_records(records)
+    if len(total) <= MAX_VALUES:
+        return {key: number for key, number in total.items() if number}
     merged = {key: total[key] for key in (CLICKS, BOTS, VISITORS) if total[key]}
     for kind in sorted({key[0] for key in total if key[0] <= LINK}):
         limit = TOP_LINKS_KEPT if kind == LINK else MAX_VALUES

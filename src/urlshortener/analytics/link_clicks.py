@@ -3,17 +3,17 @@
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 
-from sqlalchemy import delete, exists, select, tuple_
+from sqlalchemy import delete, exists, func, or_, select, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.database.base import Database, RowRefused
-from urlshortener.database.schema import IS_IN_OTHER_SPACE, link_clicks, links
+from urlshortener.database.schema import IS_IN_OTHER_SPACE, link_clicks, link_tags, links
 from urlshortener.errors import StoreUnavailable
 from urlshortener.messages import Message
 from urlshortener.principal import FIRST_SPACE
 
-_MAX_ROWS = 1_000  # in one transaction
+_MAX_ROWS = 200  # in one transaction, which also updates a row of `link_tags` for each of their tags
 
 
 class LinkClicks:
@@ -54,11 +54,19 @@ class LinkClicks:
             await self._upsert(rows)
 
     async def _find(self, codes: Collection[str]) -> Mapping[str, tuple[int, datetime]]:
-        """Return the stored totals, except those in the wrong space: versions before schema 0021 save no space."""
+        """Return the stored totals, except those that must be written again.
+
+        Versions before schema 0021 save no space. And if a link gains a tag while its totals are being saved, the new
+        row in `link_tags` has the previous totals.
+        """
+        is_outdated = (link_tags.c[name] != link_clicks.c[name] for name in ("clicks", "last_click_at"))
+        # PostgreSQL could turn EXISTS into a join that reads the whole table.
+        outdated_tags = select(func.count()).where(link_tags.c.code == link_clicks.c.code, or_(*is_outdated))
         is_misplaced = exists().where(
             links.c.code == link_clicks.c.code, IS_IN_OTHER_SPACE, links.c.space != link_clicks.c.space
         )
         statement = select(*link_clicks.c["code", "clicks", "last_click_at"])
+        statement = statement.where(outdated_tags.scalar_subquery() == 0)
         statement = statement.where(self._database.any_of(link_clicks.c.code, codes), ~is_misplaced)
 
         async def work(connection: AsyncConnection) -> Mapping[str, tuple[int, datetime]]:

@@ -46,11 +46,7 @@ class TagIndex(Protocol):
     """Finds the links of the first space by their tags. Deleted links are left out. Raises StoreUnavailable."""
 
     async def count_by_tag(self, limit: int) -> Mapping[str, int]:
-        """Estimate the number of links for each of the most used tags. The estimate may include deleted links."""
-        ...
-
-    async def find_codes(self, tag: str, limit: int) -> Sequence[str]:
-        """Return the codes of the links with a tag, in any order."""
+        """Return the number of links for each of the most used tags. Counting may stop at a few hundred."""
         ...
 
     async def find_among(self, tag: str, codes: Sequence[str]) -> Sequence[str]:
@@ -62,7 +58,7 @@ class TagIndex(Protocol):
         ...
 
     async def find_most_clicked(self, tag: str, limit: int) -> Sequence[str]:
-        """Like `find_codes`, but choose the links with the most clicks. This may take a second."""
+        """Return the codes of the links with a tag, most clicks first."""
         ...
 
 
@@ -141,13 +137,10 @@ class LinkGroups:
     async def find(self, tag: str) -> LinkGroup:
         """Return the links with a tag. If there are too many, return those of the last selection that still have it."""
         entry = await self._entry(tag)
-        kept = frozenset(await self._index.find_among(tag, entry.selection) if entry.selection else ())
-        if len(kept) == MAX_LINKS:
-            return LinkGroup(tag, kept, is_capped=True)
-        group = await self._choose_links(tag, kept)
+        group = await self._choose_links(tag, entry.selection)
         if not group.is_capped:
             entry.selection = ()
-        elif group.codes != kept:
+        elif not group.codes.issubset(entry.selection):
             entry.selection = tuple(group.codes)
         return group
 
@@ -205,8 +198,9 @@ class LinkGroups:
             # Tomorrow can have clicks only if the clock of a shortener is ahead.
             last = today + 1 if entry.sums.all_clicks.get(today + 1, NO_CLICKS).clicks else today
             days = range(days.start, min(days.stop, last + 1))
-            await self._adjust(entry.sums, group, today)
-            await self._set_links(entry.sums, group, today)
+            if len(group.codes) != len(entry.sums.codes) or not group.codes.issuperset(entry.sums.codes):
+                await self._adjust(entry.sums, group, today)
+                await self._set_links(entry.sums, group, today)
             first_single_day = day_number(self._calendar.first_single_day)
             single_days = range(max(days.start, first_single_day), days.stop)
             await self._fill(entry.sums, single_days, today, detail)
@@ -236,14 +230,17 @@ class LinkGroups:
             self._entries.popitem(last=False)
         return self._entries[tag]
 
-    async def _choose_links(self, tag: str, kept: frozenset[str] = frozenset()) -> LinkGroup:
-        """Return all links with a tag, or a selection. `kept` is what remains of the previous selection."""
-        codes = await self._index.find_codes(tag, MAX_LINKS + 1)
+    async def _choose_links(self, tag: str, selection: Sequence[str] = ()) -> LinkGroup:
+        """Return all links with a tag, or a selection. A previous selection is kept if most of it still has the tag."""
+        codes = await self._index.find_most_clicked(tag, MAX_LINKS + 1)
         if len(codes) <= MAX_LINKS:
             return LinkGroup(tag, frozenset(codes))
+        kept = frozenset(selection).intersection(codes)
+        if others := [code for code in selection if code not in kept]:
+            kept = kept.union(await self._index.find_among(tag, others))
         if kept and MAX_LINKS - len(kept) <= _MAX_ADJUSTED_LINKS:
             return LinkGroup(tag, kept, is_capped=True)
-        return LinkGroup(tag, frozenset(await self._index.find_most_clicked(tag, MAX_LINKS)), is_capped=True)
+        return LinkGroup(tag, frozenset(codes[:MAX_LINKS]), is_capped=True)
 
     async def _forget_changed_days(self, sums: Sums, today: int) -> None:
         """Forget the sums of the days on which the clicks on all links have changed since the last check."""

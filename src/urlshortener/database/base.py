@@ -60,10 +60,6 @@ class Database(Protocol):
         """Return the condition that the column has one of these values, which may be a bind parameter for a list."""
         ...
 
-    def items(self, column: ColumnElement[Any]) -> ColumnElement[str]:
-        """Return an expression for the texts in a TextList column. A query that selects it has a row for each text."""
-        ...
-
     async def find(
         self,
         connection: AsyncConnection,

@@ -21,7 +21,6 @@ from sqlalchemy import (
     Text,
     any_,
     bindparam,
-    cast,
     func,
     literal,
     literal_column,
@@ -200,11 +199,6 @@ class PostgresqlDatabase:
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:
         return condition  # PostgreSQL has statistics
-
-    def items(self, column: ColumnElement[Any]) -> ColumnElement[str]:
-        as_json = cast(type_coerce(column, Text), postgresql.JSON)
-        items = func.json_array_elements_text(as_json).table_valued("value", joins_implicitly=True)
-        return items.c.value
 
     async def find(
         self,

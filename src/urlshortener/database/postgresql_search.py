@@ -12,12 +12,14 @@ additional keys for the endings of all other trigrams, and for the first two cha
 import math
 from collections.abc import Iterator, Sequence
 from datetime import datetime
+from functools import lru_cache
 from itertools import product
 from typing import Any
 
 from sqlalchemy import (
     BigInteger,
     ColumnElement,
+    Select,
     Text,
     and_,
     any_,
@@ -29,6 +31,7 @@ from sqlalchemy import (
     or_,
     select,
     table,
+    true,
     type_coerce,
 )
 from sqlalchemy.dialects.postgresql import ARRAY, array
@@ -53,6 +56,8 @@ from urlshortener.database.search import (
 
 _TAGS = table("links_search_tags", column("tag"), column("created_at", UtcTime()), column("link"))  # migration 0023
 _KEYS = ARRAY(BigInteger)
+_TRIGRAMS = func.links_search_trigrams(SEARCHED_TEXT, type_=_KEYS)
+_KEYS_PER_GROUP = 50
 _LEVELS = 8
 _LAST_SECOND = 0xFFFF_FFFF  # in the year 2106
 
@@ -61,8 +66,6 @@ class PostgresqlSearch:
     """Implements LinkSearch (search.py)."""
 
     finds_newest_texts = False
-    tags = _TAGS
-    link_reference: ColumnElement[Any] = links.c.id
 
     def contains(self, text: str) -> ColumnElement[bool]:
         if not has_only_ascii_case(text):
@@ -90,7 +93,8 @@ class PostgresqlSearch:
             periods = list(periods_between(scope.since, scope.until))
             in_time = [func.links_search_periods(links.c.created_at, type_=_KEYS).overlap(periods)]
         # Unless each alternative is one complete lookup, PostgreSQL may check it again for each link.
-        return or_(*(and_(*keys, *in_time) for texts in alternatives for keys in product(*map(_lookups, texts))))
+        lookups = [and_(*keys, *in_time) for texts in alternatives for keys in product(*map(_lookups, texts))]
+        return _with_letter(lookups, scope.letter) if scope.letter else or_(*lookups)
 
     def look_up_tag(self, tag: str, scope: SearchScope) -> ColumnElement[bool] | None:
         if scope.newest is None:  # each entry of the index would need a separate lookup of its link
@@ -117,17 +121,45 @@ def _second_of(time: datetime) -> int:
     return min(max(math.floor(time.timestamp()), 0), _LAST_SECOND)
 
 
+@lru_cache(16)  # a list needs the same conditions in several statements, and building them is slow
 def _lookups(text: str) -> Sequence[ColumnElement[bool]]:
     """Return conditions for the index. A link that contains the text meets at least one of them."""
-    trigrams = func.links_search_trigrams(SEARCHED_TEXT, type_=_KEYS)
     if len(text) >= TRIGRAM_LENGTH:
-        return [trigrams.contains(func.links_search_trigrams(text))]
-    ending = func.right(func.lower(text), 2)  # in some locales, the lower case of İ has two characters
-    has_other_ending = func.links_search_other_endings(SEARCHED_TEXT, type_=ARRAY(Text)).contains(array([ending]))
+        return [_TRIGRAMS.contains(func.links_search_trigrams(text))]
     if not all(letter.lower()[0].isascii() for letter in text):  # no usual trigram ends with such a text
-        return [has_other_ending]
+        return [_has_other_ending(text)]
     # Without the subquery, the planner would expect that every link has one of so many keys.
-    return [trigrams.overlap(select(func.links_search_usual_trigrams(ending)).scalar_subquery()), has_other_ending]
+    return [_TRIGRAMS.overlap(_usual_trigrams(text).scalar_subquery()), _has_other_ending(text)]
+
+
+def _with_letter(lookups: Sequence[ColumnElement[bool]], letter: str) -> ColumnElement[bool]:
+    """Return the condition that one of the lookups finds a link, and that it contains an ASCII character.
+
+    For each link, the index goes through all keys of a lookup, even those that no link has. So the 2,500 trigrams of
+    the character are looked up in small groups. OFFSET keeps the planner from merging the subqueries.
+    """
+
+    def find(condition: ColumnElement[bool]) -> Select[Any]:
+        return select(links.c.id).where(or_(*(and_(lookup, condition) for lookup in lookups))).correlate_except(links)
+
+    (keys,) = _usual_trigrams(letter).offset(0).subquery().c
+    start = func.generate_series(1, func.cardinality(keys), _KEYS_PER_GROUP)
+    groups = select(keys[start : start + _KEYS_PER_GROUP - 1].label("trigrams")).offset(0).subquery()
+    found = find(_TRIGRAMS.overlap(groups.c.trigrams)).offset(0).lateral()
+    ids = select(found.c.id).join_from(groups, found, true()).union_all(find(_has_other_ending(letter)))
+    return links.c.id == any_(func.array(ids.scalar_subquery()))
+
+
+def _usual_trigrams(text: str) -> Select[Any]:
+    return select(func.links_search_usual_trigrams(_ending(text), type_=_KEYS))
+
+
+def _has_other_ending(text: str) -> ColumnElement[bool]:
+    return func.links_search_other_endings(SEARCHED_TEXT, type_=ARRAY(Text)).contains(array([_ending(text)]))
+
+
+def _ending(text: str) -> ColumnElement[str]:
+    return func.right(func.lower(text), 2)  # in some locales, the lower case of İ has two characters
 
 
 def _contains_in_any_case(text: str) -> ColumnElement[bool]:

@@ -170,9 +170,6 @@ _add_state_index("links_with_start", links.c.starts_at.is_not(None), links.c.sta
 HAS_CODE = links.c.code != literal_column("''")
 """Always true. Queries need this condition to use the SQLite index `links_search_text` (migration 0022)."""
 
-HAS_TAGS = links.c.tags != literal_column("'[]'")
-"""Queries need this condition to use the index of tagged links (migrations 0010 and 0024)."""
-
 _SPACE: ColumnElement[str] = literal_column("' '")
 SEARCHED_LENGTH = 256
 """How many characters of a target are searched. The search indexes depend on this number."""
@@ -331,6 +328,18 @@ link_clicks = Table(
 )
 Index("link_clicks_most", link_clicks.c.clicks, link_clicks.c.code)
 Index("link_clicks_latest", link_clicks.c.last_click_at, link_clicks.c.code)
+
+# A row for each tag of each link that is not deleted. Its indexes have the links of a tag in the order of their clicks.
+# Triggers fill it from `links` and `link_clicks` (migration 0033). It is not in `metadata`, so that `move` skips it.
+link_tags = Table(
+    "link_tags",
+    MetaData(),
+    Column("code", Bytewise, primary_key=True),
+    Column("tag", Bytewise, primary_key=True),
+    Column("space", Bytewise, nullable=False),
+    Column("clicks", BigInteger(), nullable=False),
+    Column("last_click_at", UtcTime(), nullable=False),  # 1970-01-01 for a link that was never followed
+)
 
 # The clicks of past days on the links with a tag, for the first space (analytics/tag_sums.py).
 tag_sums = Table(

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol
 
-from sqlalchemy import ColumnElement, Executable, TableClause
+from sqlalchemy import ColumnElement, Executable
 
 TRIGRAM_LENGTH = 3
 
@@ -24,6 +24,7 @@ class SearchScope:
     until: datetime | None = None  # links created later may be skipped
     newest: int | None = None  # if set, the lookup may stop after about this many matches, beginning with the newest
     allows_gaps: bool = False  # whether such a lookup may skip some of the newest matches
+    letter: str = ""  # links without this ASCII character may be skipped; set it only if few links remain
 
 
 class LinkSearch(Hashable, Protocol):
@@ -35,12 +36,6 @@ class LinkSearch(Hashable, Protocol):
 
     finds_newest_texts: bool
     """Whether `look_up_texts` uses the limit `newest`. If not, it uses `since` and `until`."""
-
-    tags: TableClause
-    """The index of tags. It has a row for each `tag` of each `link`, including deleted links."""
-
-    link_reference: ColumnElement[Any]
-    """The column of `links` that `tags.c.link` refers to."""
 
     def contains(self, text: str) -> ColumnElement[bool]:
         """Return the condition that a link contains a text. It checks each link, and uses no index.

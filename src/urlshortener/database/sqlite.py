@@ -81,7 +81,7 @@ async def migrate(path: Path) -> MigrationOutcome:
 
 async def find_schema(path: Path) -> str | None:
     """Return the schema revision of the file, or None if it has no tables. Raises ConfigError if it is unusable."""
-    engine = _engine(path, 1, BUSY_SECONDS, "PRAGMA query_only=ON")
+    engine = _read_engine(path, 1)
     try:
         async with engine.connect() as connection:
             return await connection.run_sync(migrations.check)
@@ -112,8 +112,8 @@ class SqliteDatabase:
         self._lock = None if is_shared else lock_file(path)
         self._writer = _engine(path, 1, BUSY_SECONDS)
         _lock_at_begin(self._writer)
-        self._readers = _engine(path, READERS, BUSY_SECONDS, "PRAGMA query_only=ON", _SMALL_CACHE)
-        self._slow_reader = _engine(path, 1, BUSY_SECONDS, "PRAGMA query_only=ON")
+        self._readers = _read_engine(path, READERS, _SMALL_CACHE)
+        self._slow_reader = _read_engine(path, 1)
         _limit_time(self._slow_reader)
         self._tasks = ShieldedTasks()
         self._listeners: list[ChangeListener] = []
@@ -132,9 +132,6 @@ class SqliteDatabase:
 
     def likely(self, condition: ColumnElement[bool]) -> ColumnElement[bool]:
         return func.likely(condition)
-
-    def items(self, column: ColumnElement[Any]) -> ColumnElement[str]:
-        return func.json_each(column).table_valued("value", joins_implicitly=True).c.value
 
     async def find(
         self,
@@ -284,13 +281,20 @@ def lock_file(path: Path) -> int:
     return lock
 
 
-def _engine(path: Path, size: int, busy_seconds: float, *pragmas: str) -> AsyncEngine:
+def _read_engine(path: Path, size: int, *pragmas: str) -> AsyncEngine:
+    """Return a read-only engine. It skips rollbacks, each of which would be another call to the driver's thread."""
+    options = {"isolation_level": "AUTOCOMMIT", "skip_autocommit_rollback": True}
+    return _engine(path, size, BUSY_SECONDS, "PRAGMA query_only=ON", *pragmas, **options)
+
+
+def _engine(path: Path, size: int, busy_seconds: float, *pragmas: str, **options: Any) -> AsyncEngine:
     engine = create_async_engine(
         URL.create("sqlite+aiosqlite", database=str(path)),
         connect_args={"isolation_level": None, "timeout": busy_seconds},  # None: the driver starts no transactions
         pool_size=size,
         max_overflow=0,
         pool_timeout=ACQUIRE_SECONDS,
+        **options,
     )
 
     def prepare(connection: Any, _: ConnectionPoolEntry) -> None:

@@ -48,8 +48,6 @@ class SqliteSearch:
     """Implements LinkSearch (search.py)."""
 
     finds_newest_texts = True
-    tags = _TAGS
-    link_reference = _ROW
 
     def contains(self, text: str) -> ColumnElement[bool]:
         if has_only_ascii_case(text):  # LIKE only ignores the case of ASCII letters

@@ -3,7 +3,7 @@
 A filter consists of its terms (a text, a tag and a domain) and the rest, such as a state or dates.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -20,8 +20,9 @@ _LIFETIME = timedelta(minutes=1)
 _MAX_SAMPLES = 8
 RARE = 0.02  # reading up to this share of all links is fast
 _MIN_SHARE_FOR_SCAN = 0.6  # if this share of links has a term, checking every link is faster than a lookup
+_MIN_SHARE_FOR_LETTER = 0.1  # checking fewer links for a single letter is faster than looking it up
 _MAX_EXPANDED_WORDS = 2  # each further word would multiply the number of lookups in PostgreSQL
-_LOOKUPS_PER_CHECK = 5  # checking one link takes at least as long as reading this many entries of the search index
+_LOOKUPS_PER_CHECK = 10  # checking one link takes about as long as reading this many entries of the search index
 _MAX_MISSING = 5  # if the newest links in the sample lack more matches than this, it is probably not by chance
 _RECENT = 10  # the tenth newest link in the sample marks the start of the recent links
 
@@ -77,24 +78,25 @@ class FilterSample:
         }
         if "tag" in spellings:
             term_shares["tag"] = len(_with_term(sampled, "tag", spellings["tag"])) / SAMPLE_SIZE
-        matching = matching_rest = [link for link in sampled if link.matches_rest]
-        for term in spellings:
-            matching = _with_term(matching, term, spellings[term])
-        for word_spellings in conditions.short_words.values():
-            matching = _with_term(matching, "text", word_spellings)
+        matching_rest = [link for link in sampled if link.matches_rest]
+        matching = _with_all_terms(matching_rest, conditions)
+        if len(matching) == 1 and len(conditions.expansions) > 1:
+            matching = []  # one link may have several short words by chance, so it does not stand for thousands
         for word, share in _short_word_shares(conditions, sampled).items():
             if share < min(term_shares.values()) and (share < RARE or not is_in_many_trigrams(word)):
                 conditions = replace(conditions, short_word=word)
                 term_shares["text"] = share
         until, matches = conditions.until, set(matching)
         listed = (link for link in matching_rest if until is None or link.created_at < until)
-        return cls(
+        sample = cls(
             conditions,
             matching_share=len(matching) / SAMPLE_SIZE,
             rest_share=len(matching_rest) / SAMPLE_SIZE,
             term_shares=term_shares,
             timeline=[(link.created_at, link in matches) for link in listed],
         )
+        looked_up = conditions.terms - sample.terms_to_check
+        return replace(sample, filter=replace(conditions, letter=_selective_letter(conditions, looked_up, texts)))
 
     @property
     def is_rest_selective(self) -> bool:
@@ -149,6 +151,17 @@ def texts_to_expand(conditions: FilterConditions, sampled: Sequence[SampledLink]
     return texts
 
 
+def _selective_letter(conditions: FilterConditions, terms: Collection[Term], texts: TextSample) -> str:
+    """If a lookup of these terms finds many links, return a word of one ASCII character that none of them contains."""
+    letters = [word for word, spellings in conditions.short_words.items() if spellings == [(word,)]]
+    for letter in filter(is_in_many_trigrams, letters):
+        lookups = conditions.alternatives(terms)
+        is_common = any(texts.share_found(*parts) >= _MIN_SHARE_FOR_LETTER for parts in lookups)
+        if is_common and not any(texts.share_found(*parts, letter) for parts in lookups):
+            return letter
+    return ""
+
+
 def _short_word_shares(conditions: FilterConditions, sampled: Sequence[SampledLink]) -> Mapping[str, float]:
     """Return the share of links with each short word, except for the words that are too common to look up."""
     words = conditions.short_words
@@ -156,8 +169,23 @@ def _short_word_shares(conditions: FilterConditions, sampled: Sequence[SampledLi
     return {word: share for word, share in shares.items() if share < _MIN_SHARE_FOR_SCAN}
 
 
+def _with_all_terms(sampled: Sequence[SampledLink], conditions: FilterConditions) -> Sequence[SampledLink]:
+    for term, spellings in conditions.spellings.items():
+        sampled = _with_term(sampled, term, spellings)
+    for spellings in conditions.short_words.values():
+        sampled = _with_term(sampled, "text", spellings)
+    return sampled
+
+
 def _with_term(sampled: Sequence[SampledLink], term: Term, spellings: Sequence[Spelling]) -> list[SampledLink]:
     """Return the links that seem to have a term. This is close enough for an estimate, but not for a list."""
     endings = ("/", ":") if term == "domain" else ("",)  # so that example.co does not match example.com
     wanted = [[text.lower() + ending for text in spelling] for spelling in spellings for ending in endings]
-    return [link for link in sampled if any(all(map(link.text.__contains__, texts)) for texts in wanted)]
+    found = {link.text for texts in wanted for link in _with_texts(sampled, texts)}
+    return [link for link in sampled if link.text in found]
+
+
+def _with_texts(sampled: Sequence[SampledLink], texts: Sequence[str]) -> Sequence[SampledLink]:
+    for text in texts:
+        sampled = [link for link in sampled if text in link.text]
+    return sampled

@@ -183,16 +183,12 @@ class LinkRepository(Protocol):
     async def tag_summaries(self, first: str, limit: int, *, space: str = "") -> Sequence[TagSummary]:
         """Return at most `limit` tags in use, sorted by code points. Names before `first` are left out.
 
-        Unlike `tags`, this is fast even if many links have a tag, unless most of them are deleted or in other spaces.
-        Only the tags with the fewest links have numbers.
+        Unlike `tags`, this is fast even if many links have a tag. Only the tags with the fewest links have numbers.
         """
         ...
 
     async def tag_sizes(self, first: str, limit: int, *, space: str = "") -> Mapping[str, int]:
-        """Return the same tags as `tag_summaries`, each with an estimate of its number of links.
-
-        Counting stops at a few hundred links. The estimate may include deleted links, and links of other spaces.
-        """
+        """Return the same tags as `tag_summaries`, each with its number of links. Counting stops at 501."""
         ...
 
     async def created_tags(self, *, space: str = "") -> Sequence[str]:

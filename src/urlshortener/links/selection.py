@@ -4,6 +4,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import lru_cache
 from uuid import UUID
 
 from urlshortener.links.link import Link
@@ -58,6 +59,7 @@ def normalise_search(text: str) -> str:
     return text.strip(' \t\r\n[]",')
 
 
+@lru_cache(8)  # a search needs its words dozens of times
 def search_words(text: str) -> tuple[str, ...]:
     """Split a search text into its distinct words, the longest first. A text with too many words is not split.
 
@@ -87,3 +89,4 @@ class LinkPage:
     links: Sequence[Link]
     next: PageCursor | None
     total: int | None = None  # the number of matches on all pages, or None if it is unknown
+    min_total: int = 0  # there are at least this many matches

@@ -1,14 +1,14 @@
-"""SQL statements that change many links in one transaction, and that count the links of each tag."""
+"""SQL statements that change many links in one transaction."""
 
 from collections.abc import Collection, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
-from sqlalchemy import Select, Update, bindparam, func, select, update
+from sqlalchemy import Update, bindparam, func, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.database.base import Database, columns_of
-from urlshortener.database.schema import HAS_TAGS, links
+from urlshortener.database.schema import links
 from urlshortener.links.link import Link
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE
 
@@ -56,18 +56,3 @@ def _update(names: Sequence[str]) -> Update:
     values: dict[str, Any] = {name: bindparam(f"new_{name}", type_=links.c[name].type) for name in names}
     # Listeners use `touched_at` to find missed changes, so its value must come from the database's clock.
     return update(links).where(links.c.code == bindparam("key")).values(**values, touched_at=func.now())
-
-
-def tag_counts_statement(database: Database, limit: int, space: str) -> Select[str, Any]:
-    """Return a statement that selects the most used tags of a space and the number of their links.
-
-    Many links have the same list of tags, so each different list is parsed only once.
-    """
-    lists = (
-        select(links.c.tags, func.count().label("links"))
-        .where(IS_NOT_DELETED, HAS_TAGS, links.c.space == space)
-        .group_by(links.c.tags)
-    ).subquery()
-    tag = database.items(lists.c.tags)
-    count = func.sum(lists.c.links)
-    return select(tag, count).select_from(lists).group_by(tag).order_by(count.desc(), tag).limit(limit)

@@ -3,13 +3,14 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
+from operator import attrgetter
 from typing import Any
 
 import msgspec
 from sqlalchemy import Integer, Row, Select, and_, exists, func, literal_column, select, true, tuple_
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from urlshortener.database.base import Database
+from urlshortener.database.base import Database, Rows, fetch_all
 from urlshortener.database.schema import link_changes, links, without_index
 from urlshortener.links.history import (
     ActivityEntry,
@@ -24,6 +25,7 @@ from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE
 
 _HISTORY_COLUMNS = links.c.created_at, links.c.created_by, *link_changes.c
 _IS_NOT_PURGED = links.c.target != PURGED_TARGET
+_CURSOR = attrgetter(*ChangeCursor._fields)
 _OTHER = link_changes.alias("other")
 
 _decode = msgspec.json.Decoder(dict[str, tuple[Any, Any]]).decode
@@ -87,14 +89,13 @@ async def read_activity(
     )
     # The index of creators has all links. Otherwise, deleted links are in an index of their own.
     states = [IS_NOT_DELETED, IS_RESTORABLE] if selection.name is None else [_IS_NOT_PURGED]
-    entries: list[ActivityEntry] = []
+    rows: Rows = []
     for statement in (changes, *map(creations.where, states)):
         selected = _select_entries(statement, selection, before).where(without_index(links.c.space == space))
-        entries += [ActivityEntry(row.code, _change_of(row)) for row in await connection.execute(selected.limit(limit))]
-        entries = sorted(entries, key=lambda entry: entry.cursor, reverse=True)[:limit]
-        if len(entries) == limit:  # the remaining statements need not read older entries
-            selection = replace(selection, since=entries[-1].change.changed_at)
-    return entries
+        rows = sorted([*rows, *await fetch_all(connection, selected.limit(limit))], key=_CURSOR, reverse=True)[:limit]
+        if len(rows) == limit:  # the remaining statements need not read older entries
+            selection = replace(selection, since=rows[-1].changed_at)
+    return [ActivityEntry(row.code, _change_of(row)) for row in rows]
 
 
 def _select_entries(

@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from sqlalchemy import Executable, select
+from sqlalchemy import Executable, Select, literal, select
 
 from urlshortener.database.base import Database, Rows, columns_of, fetch_all
 from urlshortener.database.schema import links
@@ -29,7 +29,7 @@ from urlshortener.links.selection import (
     LinkPage,
     PageCursor,
 )
-from urlshortener.links.sql_orders import IndexRange, ListQuery, index_ranges, sorting_statement
+from urlshortener.links.sql_orders import IndexRange, ListQuery, index_ranges, sorting_statement, tagged_codes_statement
 from urlshortener.links.sql_selection import Conditions, FilterConditions, count_statement
 
 _COLUMNS = columns_of(Link, links)
@@ -46,6 +46,7 @@ _MANY = 20_000  # if this many links have a state, checking every link is faster
 class _Found(NamedTuple):
     rows: Rows
     total: int | None = None  # all matches, if they were counted too
+    min_total: int = 0
 
 
 class SqlLinkLists:
@@ -60,18 +61,21 @@ class SqlLinkLists:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
         conditions = replace(self._conditions(selection), until=until)
         query = ListQuery(_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
-        rows, total = await self._list(query)
+        rows, total, min_total = await self._list(query)
         found = [Link(*row[: len(_COLUMNS)]) for row in rows[:limit]]
         if len(rows) <= limit:
             return LinkPage(found, None, None if after else len(found))
         unique = found[-1].id if sort in (CREATED, CHANGED) else found[-1].code
-        return LinkPage(found, PageCursor(rows[limit - 1][len(_COLUMNS)], unique), total)
+        return LinkPage(found, PageCursor(rows[limit - 1][len(_COLUMNS)], unique), total, min_total)
 
     async def _list(self, query: ListQuery) -> _Found:
+        if query.has_order_of_link_tags and query.filter.has_only_tag:
+            return _Found(await self._read_in_order(query, []))
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
             return await self._search(query)
-        return _Found(await self._read_in_order(query, is_fast=query.sort == CREATED and not has_filter))
+        is_fast = query.sort == CREATED and not has_filter
+        return _Found(await self._read_in_order(query, query.filter.all(), is_fast=is_fast))
 
     async def _search(self, query: ListQuery) -> _Found:
         """Read a page for which no index has both the filter and the order.
@@ -85,14 +89,14 @@ class SqlLinkLists:
         if _is_worth_scanning(query, sample) and (rows := await self._scan_first_links(query, sample)) is not None:
             return _Found(rows)
         for conditions in _searches_of_newest_links(query, sample):
-            rows = await self._read_matches(query, conditions, sample)
+            rows = await self._read_matches(query, conditions, sample, with_total=True)
             if len(rows) == query.limit:
-                return _Found(rows)
+                return _Found(rows, min_total=rows[0].total if query.is_sorted else 0)
         conditions = await self._for_all_matches(sample)
         if sample.matching_share or not query.is_sorted or query.after:
             return _Found(await self._read_matches(query, conditions, sample))
         # Counting a few matches while sorting them is faster than finding them again for the total.
-        rows = await self._read(sorting_statement(query, conditions, is_rare=True, with_total=True))
+        rows = await self._read_matches(query, conditions, sample, with_total=True)
         return _Found(rows, rows[0].total if rows else 0)
 
     async def _scan_first_links(self, query: ListQuery, sample: FilterSample) -> Rows | None:
@@ -130,13 +134,15 @@ class SqlLinkLists:
         is_long = await self._read(part.select_last_key(1 + int(sample.matching_share * _FULL_SORT_COST)))
         return None if is_long else [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)))]
 
-    async def _read_matches(self, query: ListQuery, conditions: Conditions, sample: FilterSample) -> Rows:
+    async def _read_matches(
+        self, query: ListQuery, conditions: Conditions, sample: FilterSample, *, with_total: bool = False
+    ) -> Rows:
         if not query.is_sorted:
             return await self._read(select(*query.columns).where(*conditions).limit(query.limit))
-        return await self._read(sorting_statement(query, conditions, is_rare=sample.matching_share < RARE))
+        is_rare = sample.matching_share < RARE
+        return await self._read(sorting_statement(query, conditions, is_rare=is_rare, with_total=with_total))
 
-    async def _read_in_order(self, query: ListQuery, *, is_fast: bool) -> Rows:
-        conditions = query.filter.all()
+    async def _read_in_order(self, query: ListQuery, conditions: Conditions, *, is_fast: bool = False) -> Rows:
         rows: Rows = []
         for part in index_ranges(query):
             if missing := query.limit - len(rows):
@@ -145,6 +151,8 @@ class SqlLinkLists:
 
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
         conditions = self._conditions(selection)
+        if conditions.has_only_tag and sort in (None, CLICKS):
+            return [row[0] for row in await self._read(tagged_codes_statement(conditions).limit(limit))]
         if selection.codes is not None and sort is None:  # the index of codes is fastest
             statement = select(links.c.code).where(*conditions.all(checked=conditions.terms)).limit(limit)
             return [row[0] for row in await self._read(statement, is_fast=True)]
@@ -153,12 +161,14 @@ class SqlLinkLists:
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
+        if conditions.has_only_tag:
+            return await self._count(tagged_codes_statement(conditions), limit)
         if limit is None:
             sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions)
-            return await self._count(await self._for_all_matches(sample))
+            return await self._count(_select_matches(await self._for_all_matches(sample)))
         if conditions.terms:
             return len(await self.find_codes(selection, limit))
-        return await self._count(conditions.all(), limit)
+        return await self._count(_select_matches(conditions.all()), limit)
 
     async def _for_all_matches(self, sample: FilterSample) -> Conditions:
         """Return the conditions that find all matches fastest."""
@@ -189,13 +199,17 @@ class SqlLinkLists:
     def _conditions(self, selection: LinkFilter) -> FilterConditions:
         return FilterConditions(self._database, selection, self._now())
 
-    async def _count(self, conditions: Conditions, limit: int | None = None) -> int:
-        ((count,),) = await self._read(count_statement(conditions, limit))
+    async def _count(self, rows: Select[Any], limit: int | None = None) -> int:
+        ((count,),) = await self._read(count_statement(rows, limit))
         return int(count)
 
     async def _read(self, statement: Executable, *, is_fast: bool = False) -> Rows:
         read = self._database.read if is_fast else self._database.read_slowly
         return await read(partial(fetch_all, statement=statement))
+
+
+def _select_matches(conditions: Conditions) -> Select[Any]:
+    return select(literal(1)).select_from(links).where(*conditions)
 
 
 def _is_worth_scanning(query: ListQuery, sample: FilterSample) -> bool:

@@ -10,7 +10,7 @@ from typing import Any
 
 from sqlalchemy import ColumnElement, FromClause, Select, exists, func, literal, select, tuple_
 
-from urlshortener.database.schema import UtcTime, link_clicks, links
+from urlshortener.database.schema import UtcTime, link_clicks, link_tags, links
 from urlshortener.links.selection import CHANGED, CLICKS, CREATED, DELETED, LAST_CLICK, PageCursor
 from urlshortener.links.sql_selection import IS_NOT_DELETED, Conditions, FilterConditions
 
@@ -23,6 +23,10 @@ _ORDERS: dict[str, tuple[ColumnElement[Any], ColumnElement[Any]]] = {
     CHANGED: (links.c.updated_at, links.c.id),
     CLICKS: (link_clicks.c.clicks, link_clicks.c.code),
     LAST_CLICK: (link_clicks.c.last_click_at, link_clicks.c.code),
+}
+_ORDERS_OF_TAGS: dict[str, tuple[ColumnElement[Any], ColumnElement[Any]]] = {
+    CLICKS: (link_tags.c.clicks, link_tags.c.code),
+    LAST_CLICK: (link_tags.c.last_click_at, link_tags.c.code),
 }
 _WITHOUT_CLICKS: dict[str, ColumnElement[Any]] = {CLICKS: literal(0), LAST_CLICK: literal(_NEVER, UtcTime())}
 
@@ -41,6 +45,11 @@ class ListQuery:
     @property
     def is_for_deleted(self) -> bool:
         return self.filter.selection.state == DELETED
+
+    @property
+    def has_order_of_link_tags(self) -> bool:
+        """Whether an index of `link_tags` has the order of this list."""
+        return self.sort in _ORDERS_OF_TAGS and self.filter.can_use_link_tags
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +70,9 @@ class IndexRange:
     def where(self, conditions: Conditions) -> "IndexRange":
         return replace(self, bounds=[*self.bounds, *conditions])
 
+    def after(self, cursor: PageCursor | None) -> "IndexRange":
+        return self if cursor is None else self.starting_after(cursor.value, cursor.link)
+
     def starting_after(self, *key: object) -> "IndexRange":
         return self.where([tuple_(*self.key) < key])
 
@@ -74,23 +86,31 @@ class IndexRange:
 def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
     """Return the ranges that contain the links after a cursor, in the order of the list.
 
-    A list by clicks has two: the links with clicks, and then all others by code.
+    Without a tag, a list by clicks has two: the links with clicks, and then all others by code.
     """
     sort, after, columns = query.sort, query.after, query.columns
+    if query.has_order_of_link_tags:
+        key = value, code = _ORDERS_OF_TAGS[sort]
+        rows = select(*columns, value).join_from(link_tags, links, links.c.code == code)
+        return [IndexRange(key, query.filter.in_link_tags(), rows).after(after)]
     key = value, _ = _ORDERS[sort]
     if sort in (CREATED, CHANGED):
         rows = select(*columns, value) if query.is_sorted else select(*columns)  # parsing timestamps is slow
         every = IndexRange(key, [~IS_NOT_DELETED if query.is_for_deleted else IS_NOT_DELETED], rows)
-        return [every if after is None else every.starting_after(after.value, after.link)]
+        return [every.after(after)]
     none = _WITHOUT_CLICKS[sort]
     has_clicks = value > none  # a link that only bots followed has a row with 0 clicks
     followed = IndexRange(key, [has_clicks], select(*columns, value).join_from(links, link_clicks, _HAS_SAME_CODE))
     others = IndexRange([links.c.code], [], select(*columns, none).where(~exists().where(_HAS_SAME_CODE, has_clicks)))
-    if after is None:
-        return [followed, others]
-    if after.value in (0, _NEVER):
+    if after is not None and after.value in (0, _NEVER):
         return [others.starting_after(after.link)]
-    return [followed.starting_after(after.value, after.link), others]
+    return [followed.after(after), others]
+
+
+def tagged_codes_statement(conditions: FilterConditions) -> Select[Any]:
+    """Select the codes for a filter that `has_only_tag`, most clicks first. It reads only an index."""
+    order = (column.desc() for column in _ORDERS_OF_TAGS[CLICKS])
+    return select(link_tags.c.code).where(*conditions.in_link_tags()).order_by(*order)
 
 
 def sorting_statement(

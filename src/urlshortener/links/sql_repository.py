@@ -30,11 +30,11 @@ from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCurs
 from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
-from urlshortener.links.sql_changes import lock_links, tag_counts_statement, write_links
+from urlshortener.links.sql_changes import lock_links, write_links
 from urlshortener.links.sql_history import read_activity, read_histories, read_history, record_changes
 from urlshortener.links.sql_lists import SqlLinkLists
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE, FilterConditions
-from urlshortener.links.sql_tags import delete_tag, insert_tag, read_sizes, read_summaries, read_tags
+from urlshortener.links.sql_tags import delete_tag, insert_tag, read_counts, read_sizes, read_summaries, read_tags
 from urlshortener.links.tags import TagSummary
 from urlshortener.links.target_url import is_safe_location
 from urlshortener.messages import Message
@@ -423,9 +423,7 @@ class SqlLinkRepository:
         return int(count)
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
-        statement = tag_counts_statement(self._database, limit, space)
-        rows = await self._database.read_slowly(partial(fetch_all, statement=statement))
-        return [TagCount(name, int(count)) for name, count in rows]
+        return await read_counts(self._database, limit, space)
 
     async def tag_summaries(self, first: str, limit: int, *, space: str = "") -> Sequence[TagSummary]:
         return await read_summaries(self._database, first, limit, space)

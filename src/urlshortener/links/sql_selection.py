@@ -10,7 +10,7 @@ from typing import Any, Literal
 from uuid import UUID
 
 import msgspec
-from sqlalchemy import ColumnElement, Select, Text, and_, func, literal, or_, select, type_coerce
+from sqlalchemy import ColumnElement, Select, Text, and_, func, or_, select, type_coerce
 
 from urlshortener.database.base import Database
 from urlshortener.database.schema import (
@@ -18,13 +18,14 @@ from urlshortener.database.schema import (
     IS_IN_OTHER_SPACE,
     SEARCHED_LENGTH,
     SEARCHED_TEXT,
+    link_tags,
     links,
     without_index,
 )
 from urlshortener.database.search import TRIGRAM_LENGTH, Expansions, LinkSearch, SearchScope
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
-from urlshortener.links.selection import ACTIVE, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter
+from urlshortener.links.selection import ACTIVE, ALL, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter
 from urlshortener.links.target_url import escaped_spellings
 from urlshortener.principal import FIRST_SPACE
 
@@ -59,6 +60,7 @@ class FilterConditions:
     parts: Mapping[str, Sequence[str]] = field(default_factory=dict)  # only these parts of a text are looked up
     expansions: Expansions = field(default_factory=dict)  # these short texts are looked up like longer ones
     short_word: str = ""  # if set, this word of the text is looked up instead of all terms
+    letter: str = ""  # a word of one character that hardly any link with all other terms contains
 
     @property
     def terms(self) -> frozenset[Term]:
@@ -83,6 +85,16 @@ class FilterConditions:
         return {word: [(text,) for text in _spellings_of(word)] for word in words if word not in self._looked_up_words}
 
     @property
+    def has_only_tag(self) -> bool:
+        """Whether `in_link_tags` selects exactly the matches, so that the links themselves need not be read."""
+        return self.can_use_link_tags and replace(self.selection, tag=None, space=None, codes=None) == ALL
+
+    @property
+    def can_use_link_tags(self) -> bool:
+        """Whether `in_link_tags` selects a row for every match."""
+        return self.selection.tag is not None and self.selection.space is not None and self.selection.state != DELETED
+
+    @property
     def has_single_word(self) -> bool:
         """Whether there is nothing to look up but one word."""
         return self.terms == {"text"} and len(self.selection.required_texts) == 1
@@ -90,7 +102,7 @@ class FilterConditions:
     @property
     def has_short_words(self) -> bool:
         """Whether words of one or two characters are looked up."""
-        return bool(self.short_word or self.expansions)
+        return bool(self.short_word or self.expansions or self.letter)
 
     @property
     def _looked_up_words(self) -> Sequence[str]:
@@ -105,7 +117,7 @@ class FilterConditions:
 
     def can_look_up(self, terms: Collection[Term]) -> bool:
         """Whether these terms contain anything to look up. Short words count only if `short_word` is set."""
-        return all(self._alternatives(terms))
+        return all(self.alternatives(terms))
 
     @property
     def can_search_newest(self) -> bool:
@@ -141,6 +153,13 @@ class FilterConditions:
         """Return the conditions for the rest of the filter: everything except its terms."""
         return [*self._fields(), *self._dates(), *self._state()]
 
+    def in_link_tags(self) -> Conditions:
+        """Return conditions for the table `link_tags`: the tag, the space and the codes of the filter."""
+        has_tag = [link_tags.c.space == self.selection.space, link_tags.c.tag == self.selection.tag]
+        if self.selection.codes is None:
+            return has_tag
+        return [*self._codes(link_tags.c.code), without_index(and_(*has_tag))]  # the index of codes is faster
+
     def without_indexes(self) -> ColumnElement[bool]:
         """Return one condition for all matches, for which the database uses no index."""
         return without_index(and_(*self.all(self.terms)))
@@ -167,11 +186,11 @@ class FilterConditions:
         # With another index, PostgreSQL would compute the trigrams of each link, and SQLite would read too many links.
         rest = without_index(and_(*self.rest()))
         until = min(filter(None, (self.until, self.selection.created_before)), default=None)
-        scope = SearchScope(self.selection.created_after, until, newest, allows_gaps)
+        scope = SearchScope(self.selection.created_after, until, newest, allows_gaps, self.letter)
         has_tag = self.database.search.look_up_tag(self.selection.tag or "", scope) if self.terms == {"tag"} else None
         if has_tag is not None:
             return [has_tag, rest]
-        is_found = self.database.search.look_up_texts(self._alternatives(terms), scope, self.expansions)
+        is_found = self.database.search.look_up_texts(self.alternatives(terms), scope, self.expansions)
         checks = [rest, *map(self._recheck, sorted(terms))]
         if "domain" not in terms:
             return [is_found, *checks]
@@ -182,7 +201,7 @@ class FilterConditions:
         oldest = select(func.min(links.c.created_at)).where(is_found).correlate(None)
         return [*conditions, without_index(links.c.created_at > oldest.scalar_subquery())]
 
-    def _alternatives(self, terms: Collection[Term]) -> Sequence[Sequence[str]]:
+    def alternatives(self, terms: Collection[Term]) -> Sequence[Sequence[str]]:
         """Return what to look up in the search index. Combining it with the index of tags would be slower."""
         if self.short_word and "text" in terms:
             return [self.parts_of(spelling) for spelling in self.short_words[self.short_word]]
@@ -225,9 +244,11 @@ class FilterConditions:
             conditions.append(links.c.created_by == selection.created_by)
         if selection.target is not None:
             conditions.append(links.c.target == selection.target)
-        if selection.codes is not None:
-            conditions.append(self.database.any_of(links.c.code, list(filter(is_link_key, selection.codes))))
-        return conditions
+        return [*conditions, *self._codes(links.c.code)]
+
+    def _codes(self, column: ColumnElement[str]) -> Conditions:
+        codes = self.selection.codes
+        return [] if codes is None else [self.database.any_of(column, list(filter(is_link_key, codes)))]
 
     def _space(self) -> Conditions:
         if self.selection.space is None:
@@ -238,9 +259,8 @@ class FilterConditions:
         return [is_in_space, IS_IN_OTHER_SPACE]  # not with a target: SQLite would not use the index of targets
 
 
-def count_statement(conditions: Conditions, limit: int | None) -> Select[Any]:
-    matches = select(literal(1)).select_from(links).where(*conditions).limit(limit)
-    return select(func.count()).select_from(matches.subquery())
+def count_statement(rows: Select[Any], limit: int | None) -> Select[Any]:
+    return select(func.count()).select_from(rows.limit(limit).subquery())
 
 
 @lru_cache(_CACHE_SIZE)

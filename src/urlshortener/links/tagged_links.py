@@ -26,9 +26,6 @@ class TaggedLinks:
                 return largest
             first = max(sizes)
 
-    async def find_codes(self, tag: str, limit: int) -> Sequence[str]:
-        return await self._repository.find_codes(LinkFilter(tag=tag, space=FIRST_SPACE), limit)
-
     async def find_among(self, tag: str, codes: Sequence[str]) -> Sequence[str]:
         return await self._repository.find_codes(LinkFilter(tag=tag, codes=tuple(codes), space=FIRST_SPACE), len(codes))
 

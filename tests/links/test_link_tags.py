@@ -1,0 +1,94 @@
+"""The table `link_tags` agrees with the links and their clicks, whatever is changed."""
+
+import random
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+import sqlalchemy as sa
+from sqlalchemy.ext.asyncio import AsyncConnection
+
+from tests.links.stores import NOW, draft, later, migrated_database, opened
+from urlshortener.analytics.link_clicks import LinkClicks
+from urlshortener.analytics.repository import LinkStats
+from urlshortener.database.base import Database, fetch_all
+from urlshortener.database.schema import link_clicks, link_tags, links
+from urlshortener.links.sql_repository import SqlLinkRepository
+
+_NEVER = datetime(1970, 1, 1, tzinfo=UTC)
+_TAGS = "sale", "2027", '7" größe', "null"
+
+
+async def read(database: Database, statement: sa.Executable) -> set[tuple[Any, ...]]:
+    return set(map(tuple, await database.read(partial(fetch_all, statement=statement))))
+
+
+async def write(database: Database, statement: sa.Executable) -> None:
+    await database.write(lambda connection: connection.execute(statement))
+
+
+async def expected_rows(database: Database) -> set[tuple[Any, ...]]:
+    joined = links.outerjoin(link_clicks, links.c.code == link_clicks.c.code)
+    statement = sa.select(*links.c["code", "tags", "space"], *link_clicks.c["clicks", "last_click_at"])
+    rows = await read(database, statement.select_from(joined).where(links.c.deleted_at.is_(None)))
+    return {(code, tag, space, clicks or 0, last or _NEVER) for code, tags, space, clicks, last in rows for tag in tags}
+
+
+async def test_the_rows_follow_random_changes(store: SqlLinkRepository, connections: Database) -> None:
+    dice, clicks, most_rows = random.Random(1), LinkClicks(connections), 0
+    for step in range(200):
+        code, tags = dice.choice(("ant", "bee", "cat")), tuple(dice.sample(_TAGS, dice.randint(0, 3)))
+        update = sa.update(links).where(links.c.code == code).values
+        statements = [
+            update(tags=tags),
+            update(deleted_at=NOW),
+            update(deleted_at=None),
+            update(deleted_at=None, tags=tags),
+            update(space=dice.choice(("", "team"))),
+            update(code=f"renamed-{step}"),
+            sa.delete(links).where(links.c.code == code),
+            sa.delete(link_clicks).where(link_clicks.c.code == code),
+        ]
+        await store.add_many([draft(code, tags=tags[1:])])
+        if dice.random() < 0.3:
+            await clicks.save([LinkStats(code, step + 1, 1, 0, later(step))])
+        else:
+            await write(connections, dice.choice(statements))
+        rows = await read(connections, sa.select(link_tags))
+        assert rows == await expected_rows(connections), step
+        most_rows = max(most_rows, len(rows))
+    assert most_rows > 5
+
+
+async def test_a_tag_that_is_added_while_clicks_are_saved_gets_them_with_the_next_check(
+    request: pytest.FixtureRequest, tmp_path: Path
+) -> None:
+    database = await migrated_database("postgresql", request, tmp_path)
+    clicks, totals = LinkClicks(database), [LinkStats("cat", 7, 0, 0, NOW)]
+
+    async def overlap(connection: AsyncConnection) -> None:
+        await connection.execute(sa.update(links).values(tags=("sale",)))
+        await clicks.save(totals)
+
+    async with opened(SqlLinkRepository(database)) as store:
+        await store.add_many([draft("cat")])
+        await database.write(overlap)
+        assert await read(database, sa.select(link_tags.c.clicks)) == {(0,)}
+        await clicks.save(totals)
+        assert await read(database, sa.select(link_tags)) == {("cat", "sale", "", 7, NOW)}
+
+
+async def test_triggers_use_the_primary_key_even_if_the_table_is_empty(
+    request: pytest.FixtureRequest, tmp_path: Path
+) -> None:
+    """PostgreSQL keeps using such a plan during the first large import."""
+    database = await migrated_database("postgresql", request, tmp_path)
+
+    async def explain(connection: AsyncConnection) -> str:
+        await connection.execute(sa.text("SET LOCAL enable_seqscan = off"))
+        return "".join(await connection.scalars(sa.text("EXPLAIN UPDATE link_tags SET clicks = 1 WHERE code = 'cat'")))
+
+    async with opened(SqlLinkRepository(database)):
+        assert "link_tags_pkey" in await database.write(explain)
