@@ -584,6 +584,8 @@ def test_undo_enables_only_the_links_that_were_just_disabled(
         expect(message_about(page, "Enabled")).to_be_visible()
         expect(page.get_by_role("listitem").filter(has_text=stopped)).to_contain_text("disabled")
         expect(page.get_by_role("listitem").filter(has_text=working)).not_to_contain_text("disabled")
+        if has_scripts:  # the URL can be shared without the message
+            expect(page).to_have_url(re.compile("/ui$"))
 
 
 def test_arrow_keys_move_through_the_list(chromium: Browser, system: System) -> None:

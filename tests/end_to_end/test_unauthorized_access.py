@@ -160,7 +160,7 @@ def open_as_stranger(browser: Browser, address: str) -> Page:
         page.goto(address + path)
         expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
     assert page.evaluate("async () => (await fetch('/api/v1/analytics')).status") == 401
-    page.get_by_text("If you run it yourself").click()
+    page.get_by_text("Help for administrators").click()
     expect(page.get_by_text("Behind a reverse proxy, first set PUBLIC_URL")).to_be_visible()
     return page
 

@@ -48,10 +48,10 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     assert follow(removed, "Activity") == url
 
     page = await browser.get(url)
-    assert "cat changed the target Before: https://example.com/ After: https://evil.example/" in text_of(page)
+    assert "cat Mine changed the target Before: https://example.com/ After: https://evil.example/" in text_of(page)
     assert "Undo this change to cat" in text_of(page)
     assert "bird created the link https://example.com/" in text_of(page)
-    assert "Mine" not in page.text
+    assert "the title" not in page.text
     assert "Restore dog" in (await browser.get(follow(page, "dog"))).text
     created = httpx.URL(follow(page, "Show all their links"))
     assert await found(browser, **created.params) == ["bird"]
@@ -377,3 +377,23 @@ async def test_an_invalid_cursor_leads_to_the_first_page(browser: httpx.AsyncCli
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", enabled="")
     assert "disabled the link" in (await browser.get("/ui/activity", params={"name": "admin", "before": before})).text
+
+
+@pytest.mark.parametrize(
+    ("new", "marked"),
+    [
+        ("https://a.example/p?x=1&y=3", ["&y=2", "&y=3"]),
+        ("https://a.example/q?x=1&y=2", ["/p", "/q"]),
+        ("https://a.example.evil.example/p?x=1&y=2", ["https://a.example", "https://a.example.evil.example"]),
+    ],
+)
+async def test_the_changed_parts_of_a_url_are_marked(browser: httpx.AsyncClient, new: str, marked: list[str]) -> None:
+    await shorten(browser, "https://a.example/p?x=1&y=2", code="cat")
+    await save(browser, "cat", url=new)
+    assert re.findall("<(?:del|ins)>([^<]*)", html.unescape((await browser.get("/ui/activity")).text)) == marked
+
+
+async def test_the_activity_of_a_person_leads_to_the_preview_of_an_undo(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    preview = await browser.get(follow(await browser.get("/ui/activity?name=admin"), "Undo several actions…"))
+    assert " cat " in text_of(preview).partition("This will be undone")[2]

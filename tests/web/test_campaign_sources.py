@@ -109,3 +109,14 @@ async def test_a_large_tag_has_totals_that_include_clicks_too_old_for_a_period(
     assert table.text.split() == ["\ufeffutm_source,clicks", "radio,4", "mail,2", "tv,0"]
     table = await browser.get(follow(page, "Clicks by link"))
     assert table.text.split()[1] == "link2,,https://example.com/?utm_source=radio,sale,4"
+
+
+async def test_the_page_of_a_campaign_leads_to_its_links_without_the_tag(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/?utm_campaign=sale", code="untagged")
+    await shorten(browser, "https://example.com/sale", code="unrelated", tags="shop")
+    await create_clicked_links(browser, stats, clock, {"utm_campaign=Sale": 1})
+    found = await browser.get(follow(await browser.get("/ui/tags/sale"), "Search for links with this UTM campaign"))
+    assert "untagged" in found.text and "unrelated" not in found.text
+    assert "this UTM campaign" not in (await browser.get("/ui/tags/shop")).text

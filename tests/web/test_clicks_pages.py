@@ -50,7 +50,7 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
         "All time": "27",
         "Last click": "Nov 23, 2026, 09:00",
     }
-    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">.*?· </span>([^<]*).*?<td>(\d+)', page.text)
+    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">.*?"hint"> ([^<]*).*?<td>(\d+)', page.text)
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
     assert (today["Clicks by people"], today["Previous period"]) == ("3", "3")
@@ -63,7 +63,7 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
     [action] = re.findall('<form class="actions" method="post" action="([^"]+)"', tag_page.text)
     question = await campaign.post(action, data={"all": "yes", "action": "rename_tag", "tag": "easter"})
     await campaign.post(action, data=hidden_fields(question))
-    assert "easter 2 0 pets 1 0 Clicks" in text_of(await campaign.get("/ui/tags"))
+    assert "easter 2 0 pets 1 0 About" in text_of(await campaign.get("/ui/tags"))
 
 
 async def test_the_list_of_tags_says_if_a_tag_has_no_numbers(
@@ -78,7 +78,7 @@ async def test_the_list_of_tags_says_if_a_tag_has_no_numbers(
 
 async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch) -> None:
     def names(page: httpx.Response) -> list[str]:
-        return [html.unescape(name) for name in re.findall('"row"><a href="/ui/tags/[^"]+">([^<]+)', page.text)]
+        return [html.unescape(name) for name in re.findall('"row"><a [^>]*href="/ui/tags/[^"]+">([^<]+)', page.text)]
 
     assert "No link has a tag yet." in text_of(await browser.get("/ui/tags"))
     monkeypatch.setattr(group_pages, "_TAGS_ON_A_PAGE", 2)
@@ -126,7 +126,7 @@ async def test_a_most_clicked_link_without_a_title_is_shown_with_its_target(
 ) -> None:
     await shorten(browser, f"https://example.com/{'long' * 20}?utm_source=mail", code="cat")
     await stats.record([access_event("cat", 1, clock.at)])
-    assert f"/cat · mail · example.com/{'long' * 8}lon..." in text_of(await browser.get("/ui/clicks"))
+    assert f"/cat example.com/{'long' * 8}lon... · mail" in text_of(await browser.get("/ui/clicks"))
 
 
 async def test_the_period_is_kept_while_tags_are_compared(campaign: httpx.AsyncClient) -> None:
@@ -532,7 +532,7 @@ async def test_the_most_clicked_links_show_their_campaign_source(
 ) -> None:
     await shorten(browser, "https://example.com/?utm_source=radio", code="cat", title="Sale", tags="sale")
     await archive.save(day_number(clock.at.date()) - 20, {"cat": {"8c": 4}})
-    assert "/cat · radio · Sale" in text_of(await browser.get("/ui/tags/sale"))
+    assert "/cat Sale · radio" in text_of(await browser.get("/ui/tags/sale"))
 
 
 async def test_a_breakdown_shows_the_share_of_each_value(

@@ -89,7 +89,7 @@ async def test_a_tag_in_the_list_leads_to_its_links(browser: httpx.AsyncClient) 
     await shorten(browser, "https://example.com/", code="first", tags="Spring sale, mail")
     await shorten(browser, "https://example.com/", code="second", tags="mail")
     page = (await browser.get("/ui?sort=changed")).text
-    (address,) = re.findall(r'<a class="tag" href="([^"]*)">spring sale</a>', page)
+    (address,) = re.findall(r'<a class="tag" [^>]*href="([^"]*)">spring sale</a>', page)
     assert html.unescape(address) == "/ui?tag=spring+sale&sort=changed"
     filtered = await browser.get(html.unescape(address))
     assert "first" in filtered.text

@@ -119,8 +119,8 @@ async def test_the_page_of_a_link_describes_its_changes(browser: httpx.AsyncClie
     ("period", "mark"),
     [
         ("today", ""),
-        ("7d", "Vertical lines mark changes of the target: Nov 25, Nov 26."),
-        ("from=2026-11-23&to=2026-11-25", "Vertical lines mark changes of the target: Nov 25."),
+        ("7d", "Target changed: Nov 25, Nov 26 Data"),
+        ("from=2026-11-23&to=2026-11-25", "Target changed: Nov 25 Data"),
     ],
 )
 async def test_the_graph_marks_days_on_which_the_target_changed(
@@ -137,7 +137,7 @@ async def test_the_graph_marks_days_on_which_the_target_changed(
     page = await browser.get(f"/ui/links/cat?{period if '=' in period else f'period={period}'}")
     assert page.text.count('class="change" d="M') == bool(mark)
     assert mark in text_of(page)
-    assert ("Vertical lines" in text_of(page)) == bool(mark)
+    assert ("Target changed" in text_of(page)) == bool(mark)
 
 
 async def test_the_page_shows_ten_changes_at_a_time(browser: httpx.AsyncClient, links: Links) -> None:

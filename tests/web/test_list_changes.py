@@ -290,6 +290,11 @@ async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded
         assert read_png(file.read("cat3.png")).text == "http://s.example/cat3?qr"
 
 
+async def test_the_qr_code_of_a_disabled_link_is_labelled(browser: httpx.AsyncClient) -> None:
+    await change(browser, action="disable", code=["dog"])
+    assert re.findall(r"(\w+) disabled", text_of(await browser.get("/ui/qr-codes"))) == ["dog"]
+
+
 @pytest.mark.parametrize("path", ["/ui/qr-codes", "/ui/links/dog?tab=qr"])
 async def test_pages_warn_of_qr_codes_that_only_work_on_this_computer(browser: httpx.AsyncClient, path: str) -> None:
     for host, warns in (("127.0.0.1:8080", True), ("app.localhost", True), ("[::1]:8080", True), ("s.example", False)):

@@ -4,7 +4,7 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, tzinfo
-from itertools import accumulate, chain, starmap
+from itertools import accumulate, chain, groupby, starmap
 from typing import Any
 
 from markupsafe import Markup
@@ -24,7 +24,9 @@ from urlshortener.web.translation import local_end, local_time, translate, trans
 _MAX_LENGTH = 200  # of a value
 _MAX_LENGTH_OF_PAGE = 4_000  # of all values
 _URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own
-_OLD_AND_NEW_URL = Markup('<span class="changed-url urls">{} <s>{}</s> {} <span>{}</span></span>')
+_OLD_AND_NEW_URL = Markup('<span class="changed-url urls">{} <span>{}</span> {} <span>{}</span></span>')
+_URL_PART = re.compile("^[^/]*//[^/?#]*|.[^?&#]*", re.DOTALL)  # the origin, the path, or a parameter
+_BREAK = Markup("<wbr>")  # lines of a URL end between its parts
 _NAMES = {
     # Translators: this and the following names are the object in "changed %(field)s from ..."
     "target": Message("the target"),
@@ -111,11 +113,26 @@ def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_l
 def _compare_urls(name: str, before: str, after: str, *, for_undo: bool) -> Message:
     before, after = truncate(before, _MAX_LENGTH), truncate(after, _MAX_LENGTH)
     if for_undo:
-        cells = Message("Now:"), after, Message("Will be:"), before
+        labels, old, new = (Message("Now:"), Message("Will be:")), after, before
     else:
-        cells = Message("Before:"), before, Message("After:"), after
-    urls = _OLD_AND_NEW_URL.format(*map(translate, cells))
+        labels, old, new = (Message("Before:"), Message("After:")), before, after
+    urls = _OLD_AND_NEW_URL.format(
+        translate(labels[0]),
+        _mark_differences(old, new, "del"),
+        translate(labels[1]),
+        _mark_differences(new, old, "ins"),
+    )
     return Message("changed %(field)s %(urls)s", field=_NAMES[name], urls=urls)
+
+
+def _mark_differences(url: str, other: str, element: str) -> Markup:
+    """Return a URL as HTML. The parts that the other URL lacks are wrapped in this element."""
+    shared = set(_URL_PART.findall(other))
+    runs = groupby(_URL_PART.findall(url), shared.__contains__)
+    marked = Markup("<{0}>{1}</{0}>")
+    return _BREAK.join(
+        _BREAK.join(parts) if is_shared else marked.format(element, _BREAK.join(parts)) for is_shared, parts in runs
+    )
 
 
 def _format(name: str, value: Any, zone: tzinfo, max_text_length: int) -> str:

@@ -16,6 +16,7 @@ from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService
 from urlshortener.analytics.time_series import MAX_BUCKETS
 from urlshortener.errors import NotFound
+from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import MAX_TAG_LENGTH, TagSummary, normalise_tag
 from urlshortener.messages import Message
@@ -36,6 +37,7 @@ from urlshortener.web.dashboard.downloads import csv_download, download_clicks
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
+from urlshortener.web.dashboard.utm_parameters import parameters_of
 
 _DEFAULT_PERIOD = "30d"
 _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the query parameter `csv`
@@ -145,7 +147,7 @@ class GroupPages:
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
         links = await find_links(self._links, principal, clicks.top_links if clicks else ())
         part = await render_clicks(view, clicks, explanation, reader_zone(request), links=links)
-        return await self._respond(request, view, group, part)
+        return await self._respond(request, view, group, part, links)
 
     async def _show_totals(self, request: Request, principal: Principal, view: View, group: LinkGroup) -> Response:
         """Like `_show`, for the totals of the links with a tag. They have no graph and no breakdowns."""
@@ -159,11 +161,14 @@ class GroupPages:
         ranking = dict(islice(totals.items(), MAX_RANKED_LINKS))
         links = await find_links(self._links, principal, ranking)
         part = await render_totals(view, sum(totals.values()), ranking, links)
-        return await self._respond(request, view, group, part)
+        return await self._respond(request, view, group, part, links)
 
-    async def _respond(self, request: Request, view: View, group: LinkGroup | None, part: str) -> Response:
+    async def _respond(
+        self, request: Request, view: View, group: LinkGroup | None, part: str, links: Mapping[str, Link]
+    ) -> Response:
         if is_partial(request):
             return refresh(request, part)
+        campaigns = (parameters_of(link.target).get("utm_campaign", "").lower() for link in links.values())
         return await render(
             "group.html",
             clicks=part,
@@ -171,6 +176,7 @@ class GroupPages:
             periods={**self._clicks.group_periods(), ALL_TIME: Message("All time")} if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None),
             group=group,
+            is_campaign=group is not None and group.tag in campaigns,
             all_links=ListView(),
         )
 

@@ -129,7 +129,10 @@ class ImportPages:
             return await csv_file(clicks.read, principal, await self._all_created(principal, state, total), origin)
         if "qr" in request.query_params:
             links = await self._links.find_created(principal, state.table_prefix, links_to_load(request))
-            return await show_qr_codes(request, links, origin, request.url.path, total=min(total, MAX_QR_CODES))
+            now = self._analytics.calendar.now()
+            return await show_qr_codes(
+                request, links, origin, request.url.path, total=min(total, MAX_QR_CODES), now=now
+            )
         can_copy_all = total <= PART_ROWS
         return await render(
             "imported.html",

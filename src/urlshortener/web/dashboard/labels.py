@@ -2,6 +2,7 @@
 
 import re
 import unicodedata
+import zlib
 from collections.abc import Collection, Mapping, Sequence
 from urllib.parse import unquote
 
@@ -17,6 +18,7 @@ _CAMPAIGN_QUERY = re.compile("utm_[a-z]+=[^&#]+(?:&utm_[a-z]+=[^&#]+)*")
 _USUAL_PREFIX = re.compile(r"^https://(?:www\.(?=[\w-]+\.\w))?")  # `www.com` keeps its first part
 _JAPANESE_PUNCTUATION = frozenset("・、。「」")
 _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
+_TAG_COLORS = 6  # see `data-color` in style.css
 
 ROLE_NAMES: Mapping[str, Message] = {
     Role.VIEWER: Message("Viewer"),
@@ -24,7 +26,7 @@ ROLE_NAMES: Mapping[str, Message] = {
     Role.ADMIN: Message("Admin"),
 }
 ROLE_DESCRIPTIONS = {
-    Role.EDITOR: Message("Editor: create, change and delete links"),
+    Role.EDITOR: Message("Editor: manage links"),
     Role.VIEWER: Message("Viewer: read only"),
     Role.ADMIN: Message("Admin: also manage people and keys"),
 }
@@ -61,6 +63,11 @@ def country_flag(code: str) -> str:
     return "".join(unicodedata.lookup(f"REGIONAL INDICATOR SYMBOL LETTER {letter}") for letter in code)
 
 
+def tag_color(tag: str) -> int:
+    """Return the number of a tag's colour. It is the same on every page and in every process."""
+    return zlib.crc32(tag.encode()) % _TAG_COLORS
+
+
 def readable_url(url: str) -> str:
     """Decode the non-ASCII text in a URL. Characters that could disguise the address stay encoded."""
     return _ENCODED_CHARACTER.sub(_decode_character, url)
@@ -69,7 +76,7 @@ def readable_url(url: str) -> str:
 def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[str]]:
     """Shorten a target for a list. If its query has only UTM parameters, remove it and return their values too.
 
-    Values that are already shown as a tag or in the path are left out, except the source: phones hide the tags.
+    Values that are already shown as a tag or in the path are left out, except the source: phones show only one tag.
     """
     url = _USUAL_PREFIX.sub("", url)
     address, _, query = url.partition("?")

@@ -172,16 +172,16 @@ class ListPages:
         back_url = view.url(after=view.after)
         if codes := request.query_params.getlist("code")[:_LINKS_ON_A_PAGE]:
             links = [await self._links.get(principal, code) for code in codes]
-            return await show_qr_codes(request, links, origin, back_url, total=len(links))
+            return await show_qr_codes(request, links, origin, back_url, total=len(links), now=self._now())
         # Always newest first, because other orders may change between two pages.
         if "zip" in request.query_params:
             page = await self._links.list(principal, MAX_QR_CODES, None, view.selection)
-            return await show_qr_codes(request, page.links, origin, back_url, total=len(page.links))
+            return await show_qr_codes(request, page.links, origin, back_url, total=len(page.links), now=self._now())
         after = parse_cursor(request.query_params["cursor"]) if request.query_params.get("cursor") else None
         page = await self._links.list(principal, QR_CODES_ON_A_PAGE, after, view.selection)
         total = await self._links.count(principal, view.selection, MAX_QR_CODES)
         cursor = format_cursor(page.next) if page.next else None
-        return await qr_codes_page(request, page.links, origin, back_url, total=total, cursor=cursor)
+        return await qr_codes_page(request, page.links, origin, back_url, total=total, cursor=cursor, now=self._now())
 
     async def _list_page(
         self,
@@ -254,6 +254,8 @@ class ListPages:
             return None
         if page.total is not None:
             return page.total
+        if page.min_total > _MAX_TOTAL:
+            return _MAX_TOTAL + 1
         try:
             return await self._links.count(principal, view.selection, _MAX_TOTAL + 1)
         except Unavailable:

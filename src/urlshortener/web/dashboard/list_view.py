@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from functools import lru_cache
 from typing import Any
 from urllib.parse import unquote, urlencode
 
@@ -137,6 +138,11 @@ class ListView:
     def url(self, **changes: Any) -> str:
         """The URL of this view with some changes. It leads to the first page, unless `after` is given."""
         return _url(HOME, self._parameters({"after": "", **changes}))
+
+    @lru_cache(64)  # noqa: B019 (a small frozen value)
+    def url_with_tag(self, tag: str) -> str:
+        """Like `url(tag=tag)`. It is cached, because a list shows the same tags in many rows."""
+        return self.url(tag=tag)
 
     def search_url_for(self, target: str) -> str:
         """Return the URL of a search for a target without its query, or an empty string if that is too long."""

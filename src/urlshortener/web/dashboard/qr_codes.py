@@ -5,6 +5,7 @@ import io
 import re
 import zipfile
 from collections.abc import Sequence
+from datetime import datetime
 from urllib.parse import urlencode
 
 from pydantic import TypeAdapter, ValidationError
@@ -14,7 +15,7 @@ from starlette.responses import Response
 from urlshortener.errors import InvalidParameter
 from urlshortener.links.link import Link
 from urlshortener.messages import Message
-from urlshortener.web.dashboard.render import page_start, render
+from urlshortener.web.dashboard.render import page_start, reader_zone, render
 from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 
 MAX_QR_CODES = 1_000
@@ -40,7 +41,9 @@ def links_to_load(request: Request) -> int:
     return min(page_start(request, "start") + QR_CODES_ON_A_PAGE, MAX_QR_CODES)
 
 
-async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, back_url: str, *, total: int) -> Response:
+async def show_qr_codes(
+    request: Request, links: Sequence[Link], origin: str, back_url: str, *, total: int, now: datetime
+) -> Response:
     """Return a page that begins at the query parameter `start`, or a ZIP file of all links if `zip` is set.
 
     `links` may end with the requested page; `total` is the number on all pages.
@@ -51,12 +54,19 @@ async def show_qr_codes(request: Request, links: Sequence[Link], origin: str, ba
     start = page_start(request, "start")
     end = start + QR_CODES_ON_A_PAGE
     return await qr_codes_page(
-        request, links[start:end], origin, back_url, total=total, cursor="" if end < total else None
+        request, links[start:end], origin, back_url, total=total, cursor="" if end < total else None, now=now
     )
 
 
 async def qr_codes_page(
-    request: Request, links: Sequence[Link], origin: str, back_url: str, *, total: int, cursor: str | None
+    request: Request,
+    links: Sequence[Link],
+    origin: str,
+    back_url: str,
+    *,
+    total: int,
+    cursor: str | None,
+    now: datetime,
 ) -> Response:
     """Return a page with these links. `cursor` is passed to the next page; it is None if this is the last one.
 
@@ -81,6 +91,8 @@ async def qr_codes_page(
         back_url=back_url,
         address=address,
         limit=MAX_QR_CODES,
+        now=now,
+        zone=reader_zone(request),
     )
 
 

@@ -35,6 +35,7 @@ from urlshortener.web.dashboard.labels import (
     country_flag,
     readable_url,
     short_target,
+    tag_color,
     value_name,
 )
 from urlshortener.web.dashboard.utm_parameters import parameters_of
@@ -236,6 +237,7 @@ _TEMPLATES = load_templates(__package__)
 _TEMPLATES.globals |= {
     "static_url": _static_url,
     "link_url": link_url,
+    "tag_color": tag_color,
     "tag_url": tag_url,
     "activity_url": _activity_url,
     "key_name_prefix": KEY_NAME_PREFIX,
