@@ -33,7 +33,7 @@ class LinkClicks:
             await self._save(ordered[start : start + _MAX_ROWS])
 
     async def delete(self, codes: Collection[str]) -> None:
-        """Delete the totals of these links. Raises StoreUnavailable or OutcomeUnknown."""
+        """Delete the totals of purged links. Raises StoreUnavailable or OutcomeUnknown."""
         statement = delete(link_clicks).where(self._database.any_of(link_clicks.c.code, codes))
 
         async def work(connection: AsyncConnection) -> None:
@@ -66,7 +66,8 @@ class LinkClicks:
             links.c.code == link_clicks.c.code, IS_IN_OTHER_SPACE, links.c.space != link_clicks.c.space
         )
         statement = select(*link_clicks.c["code", "clicks", "last_click_at"])
-        statement = statement.where(outdated_tags.scalar_subquery() == 0)
+        # With `== 0`, PostgreSQL would expect a single row, and might scan all links for each row.
+        statement = statement.where(outdated_tags.scalar_subquery() <= 0)
         statement = statement.where(self._database.any_of(link_clicks.c.code, codes), ~is_misplaced)
 
         async def work(connection: AsyncConnection) -> Mapping[str, tuple[int, datetime]]:

@@ -1,6 +1,7 @@
-"""Add a table with a row for each tag of each link that is not deleted, and the clicks of this link.
+"""Add a table with a row for each tag of each link that is not deleted, and that link's clicks.
 
-Triggers keep it up to date, so it stays correct while an earlier version changes links or saves clicks.
+Triggers keep it up to date, even while an earlier version is running. `LinkClicks` corrects the rows of a link that
+gained a tag while its clicks were being saved.
 """
 
 from alembic import op

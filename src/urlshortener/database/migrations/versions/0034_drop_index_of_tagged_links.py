@@ -1,6 +1,6 @@
 """Drop the index for counting the links of each tag. The table of migration 0033 replaces it.
 
-This is a migration of its own, because it is repeated if it does not get its lock at once.
+This is a separate migration, so that a retry after a lock timeout does not repeat 0033.
 """
 
 from alembic import op
