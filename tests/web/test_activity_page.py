@@ -384,6 +384,7 @@ async def test_an_invalid_cursor_leads_to_the_first_page(browser: httpx.AsyncCli
     [
         ("https://a.example/p?x=1&y=3", ["&y=2", "&y=3"]),
         ("https://a.example/q?x=1&y=2", ["/p", "/q"]),
+        ("https://a.example/p?x=1&y=2&y=2", ["&y=2"]),
         ("https://a.example.evil.example/p?x=1&y=2", ["https://a.example", "https://a.example.evil.example"]),
     ],
 )
@@ -391,6 +392,17 @@ async def test_the_changed_parts_of_a_url_are_marked(browser: httpx.AsyncClient,
     await shorten(browser, "https://a.example/p?x=1&y=2", code="cat")
     await save(browser, "cat", url=new)
     assert re.findall("<(?:del|ins)>([^<]*)", html.unescape((await browser.get("/ui/activity")).text)) == marked
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [("?x&to=a&to=b", "?x&to=b&to=a"), (f"?{'x' * 300}&to=a", f"?{'x' * 300}&to=b")],
+    ids=["another order", "after the shown part"],
+)
+async def test_a_subtle_change_of_a_url_is_marked(browser: httpx.AsyncClient, old: str, new: str) -> None:
+    await shorten(browser, f"https://a.example/{old}", code="cat")
+    await save(browser, "cat", url=f"https://a.example/{new}")
+    assert re.findall("<(del|ins)>[^<]", (await browser.get("/ui/activity")).text) == ["del", "ins"]
 
 
 async def test_the_activity_of_a_person_leads_to_the_preview_of_an_undo(browser: httpx.AsyncClient) -> None:

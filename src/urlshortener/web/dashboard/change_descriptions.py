@@ -4,7 +4,8 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, tzinfo
-from itertools import accumulate, chain, groupby, starmap
+from itertools import accumulate, chain, starmap, takewhile
+from operator import eq
 from typing import Any
 
 from markupsafe import Markup
@@ -26,7 +27,7 @@ _MAX_LENGTH_OF_PAGE = 4_000  # of all values
 _URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own
 _OLD_AND_NEW_URL = Markup('<span class="changed-url urls">{} <span>{}</span> {} <span>{}</span></span>')
 _URL_PART = re.compile("^[^/]*//[^/?#]*|.[^?&#]*", re.DOTALL)  # the origin, the path, or a parameter
-_BREAK = Markup("<wbr>")  # lines of a URL end between its parts
+_BREAK = Markup("<wbr>")  # lets a URL wrap between its parts
 _NAMES = {
     # Translators: this and the following names are the object in "changed %(field)s from ..."
     "target": Message("the target"),
@@ -111,7 +112,6 @@ def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_l
 
 
 def _compare_urls(name: str, before: str, after: str, *, for_undo: bool) -> Message:
-    before, after = truncate(before, _MAX_LENGTH), truncate(after, _MAX_LENGTH)
     if for_undo:
         labels, old, new = (Message("Now:"), Message("Will be:")), after, before
     else:
@@ -126,13 +126,20 @@ def _compare_urls(name: str, before: str, after: str, *, for_undo: bool) -> Mess
 
 
 def _mark_differences(url: str, other: str, element: str) -> Markup:
-    """Return a URL as HTML. The parts that the other URL lacks are wrapped in this element."""
-    shared = set(_URL_PART.findall(other))
-    runs = groupby(_URL_PART.findall(url), shared.__contains__)
-    marked = Markup("<{0}>{1}</{0}>")
-    return _BREAK.join(
-        _BREAK.join(parts) if is_shared else marked.format(element, _BREAK.join(parts)) for is_shared, parts in runs
-    )
+    """Return a shortened URL as HTML. The element wraps everything from the first to the last part that differs."""
+    parts, others = _URL_PART.findall(url), _URL_PART.findall(other)
+    start = _count_equal(parts, others)
+    end = len(parts) - _count_equal(reversed(parts[start:]), reversed(others[start:]))
+    shown = _URL_PART.findall(truncate(url, _MAX_LENGTH))
+    if start < end:
+        start = min(start, len(shown) - 1)  # if the difference is cut off, mark the part with the ellipsis
+        shown[start:end] = [Markup("<{0}>{1}</{0}>").format(element, _BREAK.join(shown[start:end]))]
+    return _BREAK.join(shown)
+
+
+def _count_equal(parts: Iterable[str], others: Iterable[str]) -> int:
+    """Return the number of items before the first difference."""
+    return sum(takewhile(bool, map(eq, parts, others)))
 
 
 def _format(name: str, value: Any, zone: tzinfo, max_text_length: int) -> str:

@@ -543,7 +543,7 @@ document.addEventListener("htmx:configRequest", ({ detail }) => {
 function rememberList() {
   const view = document.getElementById("links")?.dataset.view;
   if (view) sessionStorage.setItem("list", view);
-  // If the URL is sent to a colleague, it must not show them the result of an action.
+  // If the URL is sent to a colleague, it must not show them the result of an action. So a reload removes it too.
   if (view && /[?&](done|deleted)=/.test(location.search)) history.replaceState(history.state, "", view);
 }
 
