@@ -10,7 +10,7 @@ LOCK := $(BIN)/uv pip compile --quiet --generate-hashes --no-header --python-ver
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help run env test test-end-to-end test-installation test-one-server check format docs translations bench drill drill-short cluster dist lock clean
+.PHONY: help run env test test-end-to-end test-installation test-one-server check format docs translations screenshots bench drill drill-short cluster dist lock clean
 
 help:
 	@echo 'Usage: make TARGET [ARGS="..."]'
@@ -64,6 +64,10 @@ docs: ## Regenerate the documentation, dashboard and alert rules that are genera
 translations: ## Add new texts of the pages to the catalogues of all languages
 	@scripts/setup dev
 	$(BIN)/python scripts/translations.py
+
+screenshots: ## Take screenshots of all pages with example data; ARGS=--serve lets you try the pages instead
+	@scripts/setup dev servers
+	@$(BIN)/python -m scripts.screenshots $(ARGS)
 
 bench: ## Run all benchmarks, or one: make bench ARGS=redirects
 	@scripts/setup dev servers
