@@ -11,6 +11,7 @@ import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from tests.links.stores import NOW, draft, later, migrated_database, opened
+from tests.links.test_query_plans import RecordingDatabase
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.database.base import Database, fetch_all
@@ -92,3 +93,18 @@ async def test_triggers_use_the_primary_key_even_if_the_table_is_empty(
 
     async with opened(SqlLinkRepository(database)):
         assert "link_tags_pkey" in await database.write(explain)
+
+
+async def test_saved_clicks_are_checked_without_a_nested_loop_after_a_first_import(
+    request: pytest.FixtureRequest, tmp_path: Path
+) -> None:
+    """Without statistics, PostgreSQL may choose a sequential scan as the inner side of a nested loop."""
+    database = RecordingDatabase(await migrated_database("postgresql", request, tmp_path))
+    codes = [f"code{number}" for number in range(2_000)]
+    totals = [LinkStats(code, 7, 0, 0, NOW) for code in codes]
+    async with opened(SqlLinkRepository(database)) as store:
+        await store.add_many([draft(code, tags=("sale",)) for code in codes])
+        await LinkClicks(database).save(totals)
+        await LinkClicks(database).save(totals)
+        plan = await database.plan(-1)
+    assert "Anti Join" in plan and "Nested Loop" not in plan, plan

@@ -69,7 +69,7 @@ class SqlLinkLists:
         return LinkPage(found, PageCursor(rows[limit - 1][len(_COLUMNS)], unique), total, min_total)
 
     async def _list(self, query: ListQuery) -> _Found:
-        if query.has_order_of_link_tags and query.filter.has_only_tag:
+        if query.is_sorted_by_link_tags and query.filter.needs_only_link_tags:
             return _Found(await self._read_in_order(query, []))
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
@@ -151,7 +151,7 @@ class SqlLinkLists:
 
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
         conditions = self._conditions(selection)
-        if conditions.has_only_tag and sort in (None, CLICKS):
+        if conditions.needs_only_link_tags and sort in (None, CLICKS):
             return [row[0] for row in await self._read(tagged_codes_statement(conditions).limit(limit))]
         if selection.codes is not None and sort is None:  # the index of codes is fastest
             statement = select(links.c.code).where(*conditions.all(checked=conditions.terms)).limit(limit)
@@ -161,7 +161,7 @@ class SqlLinkLists:
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
-        if conditions.has_only_tag:
+        if conditions.needs_only_link_tags:
             return await self._count(tagged_codes_statement(conditions), limit)
         if limit is None:
             sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions)

@@ -85,7 +85,7 @@ class FilterConditions:
         return {word: [(text,) for text in _spellings_of(word)] for word in words if word not in self._looked_up_words}
 
     @property
-    def has_only_tag(self) -> bool:
+    def needs_only_link_tags(self) -> bool:
         """Whether `in_link_tags` selects exactly the matches, so that the links themselves need not be read."""
         return self.can_use_link_tags and replace(self.selection, tag=None, space=None, codes=None) == ALL
 
