@@ -129,14 +129,14 @@ async def add_past(folder: Path, now: datetime) -> None:
 
 
 def _events(now: datetime) -> Iterator[AccessEvent]:
-    dice = random.Random(1)
+    dice = random.Random(1)  # noqa: S311
 
     def choose(weights: Mapping[Any, int]) -> Any:
         return dice.choices(list(weights), list(weights.values()))[0]
 
     for link in EXAMPLES:
         for number, at in enumerate(_click_times(link, now, dice)):
-            user_agent, address, referrer = map(choose, (_USER_AGENTS, _ADDRESSES, _REFERRERS))
+            user_agent, address, referrer = choose(_USER_AGENTS), choose(_ADDRESSES), choose(_REFERRERS)
             yield AccessEvent(EventId(link.code, number), link.code, at, user_agent, address, referrer, str(number))
 
 
@@ -171,7 +171,7 @@ def main() -> None:
         create_examples(service)
         service.stop()
         asyncio.run(add_past(service.folder / "data", utc_now()))
-        service.change_settings(PUBLIC_URL=service.urls[0] if arguments.serve else PUBLIC_URL)
+        service.change_settings(PUBLIC_URL="" if arguments.serve else PUBLIC_URL)
         service.start()
         if arguments.serve:
             print(f"Open {service.urls[0]}/ui, and sign in with the key {API_KEY}. Press Ctrl-C to stop.", flush=True)

@@ -8,9 +8,10 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
-from tests.end_to_end.client import create_link
+from tests.end_to_end.client import access_count, create_link, follow_links
 from tests.end_to_end.systems import WITH_KEY, System
 from tests.end_to_end.test_dashboard import LOOKS, TARGET, _check, message_about, new_page, pages_of, shorten, sign_in
+from tests.local_servers.waiting import wait_until
 
 
 def open_list(page: Page, system: System, links: int) -> Any:
@@ -646,6 +647,31 @@ def test_after_editing_a_link_the_list_returns_to_its_row(chromium: Browser, sys
         expect(page).to_have_url(re.compile("state=active"))
         expect(page.locator(f".name > a[href$='/{codes[0]}']")).to_be_focused()
         expect(page.locator(":focus")).to_be_in_viewport()
+
+
+def test_escape_leaves_a_field_of_the_settings_and_then_returns_to_the_list(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?q={code}")
+        page.locator(".name > a").first.press("e")
+        expect(page.get_by_label("Target URL")).to_be_focused()
+        page.keyboard.press("Escape")
+        expect(page.get_by_label("Target URL")).not_to_be_focused()
+        page.keyboard.press("Escape")
+        expect(page).to_have_url(re.compile(f"q={code}"))
+        expect(page.locator(".name > a").first).to_be_focused()
+
+
+def test_a_phone_shows_the_graph_and_the_last_click_of_each_link(chromium: Browser, system: System) -> None:
+    code = create_link(system, title="A long title " * 5, tags=["newsletter"])
+    follow_links(system, [code])
+    wait_until(lambda: access_count(system, code) == 1, "the click is counted")
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?q={code}")
+        for part in (".name > a", ".clicks", ".trend svg", ".last"):
+            expect(page.locator(f".links {part}")).to_be_in_viewport(ratio=1)
 
 
 def test_a_link_can_be_shared_if_the_browser_supports_it(chromium: Browser, system: System) -> None:

@@ -409,3 +409,17 @@ async def test_the_activity_of_a_person_leads_to_the_preview_of_an_undo(browser:
     await shorten(browser, "https://example.com/", code="cat")
     preview = await browser.get(follow(await browser.get("/ui/activity?name=admin"), "Undo several actions…"))
     assert " cat " in text_of(preview).partition("This will be undone")[2]
+
+
+async def test_the_undo_includes_the_whole_latest_burst_of_changes(browser: httpx.AsyncClient, clock: Clock) -> None:
+    for code, pause_seconds in (("ant", 600), ("bee", 0.1), ("cat", 0.1)):
+        await shorten(browser, "https://example.com/", code=code)
+        clock.advance(seconds=pause_seconds)
+    page = await browser.get("/ui/activity?name=admin")
+    preview = text_of(await browser.get(follow(page, "Undo several actions…")))
+    undone, _, kept = preview.partition("Last action that will be kept")
+    assert " bee " in undone and " cat " in undone and " ant " in kept
+    assert "also active just before" not in preview
+
+    only_cat = {"name": "admin", "since": (clock.at - timedelta(seconds=0.1)).isoformat()}
+    assert "admin was also active just before" in text_of(await browser.get("/ui/activity/undo", params=only_cat))

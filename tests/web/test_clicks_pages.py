@@ -202,12 +202,22 @@ async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.As
     )
 
 
+async def test_a_period_without_clicks_has_advice_instead_of_a_graph(campaign: httpx.AsyncClient) -> None:
+    await shorten(campaign, "https://example.com/", code="new")
+    for path, advice in (
+        ("/ui/links/new", "No clicks yet"),
+        ("/ui/links/cat?from=2026-10-01&to=2026-10-02", "another"),
+    ):
+        page = await campaign.get(path)
+        assert advice in text_of(page) and "<figure>" not in page.text and "Data table" not in page.text
+
+
 async def test_the_graph_marks_the_hour_that_has_not_ended(campaign: httpx.AsyncClient) -> None:
     today = await campaign.get("/ui/clicks?period=today")  # it is 10:00
     assert re.search(r'class="current" d="M9.5 [\d.]+L10.5 [\d.]+h.001"', today.text)
-    assert "Not complete yet" in today.text
+    assert "This hour so far" in today.text
     ended = await campaign.get("/ui/clicks?from=2026-11-20&to=2026-11-22")
-    assert 'class="current"' not in ended.text and "Not complete yet" not in ended.text
+    assert 'class="current"' not in ended.text and "so far" not in ended.text
 
 
 @pytest.mark.parametrize("name", ["complete", "previous"])
@@ -297,6 +307,8 @@ async def test_hours_are_shown_in_the_time_zone_of_the_reader(campaign: httpx.As
     today = await campaign.get("/ui/clicks?period=today")
     assert re.findall('<th scope="row">([^<]+)', today.text)[:2] == ["19:00", "20:00"]
     assert "Days begin at midnight (UTC). That is 19:00 in your time zone (America/New_York)." in text_of(today)
+    assert "Nov 23, 2026 (UTC)" in text_of(today)
+    assert "That is 19:00 in your time zone" in text_of(await campaign.get("/ui/live"))
     assert "2026-11-22 19:00," in (await campaign.get("/ui/clicks?period=today&csv=clicks")).text
     days = await campaign.get("/ui/clicks?period=7d")
     assert re.findall('<th scope="row">([^<]+)', days.text)[6] == "Nov 23"
@@ -365,7 +377,7 @@ async def test_a_period_includes_the_clicks_that_are_too_old_for_the_graph(
 
 
 async def download_by_link(browser: httpx.AsyncClient, path: str) -> list[dict[str, str]]:
-    table = await browser.get(follow(await browser.get(path), "Clicks by link and day[^<]*"))
+    table = await browser.get(follow(await browser.get(path), "Clicks by link[^<]*"))
     return list(csv.DictReader(io.StringIO(table.content.decode("utf-8-sig"))))
 
 

@@ -167,6 +167,23 @@ async def test_a_full_list_has_at_most_60_kb(browser: httpx.AsyncClient, archive
         assert len((await browser.get("/ui", headers={"Accept-Language": language})).content) < 60_000
 
 
+@pytest.mark.parametrize(
+    ("typed", "advice"),
+    [
+        ("Spring Fair!", "Try “spring-fair”."),
+        ("Größe & Café", "Try “grosse-cafe”."),
+        ("春のセール", "3 to 64 characters"),
+        ("a!", "3 to 64 characters"),
+        ("Admin", "is reserved"),
+    ],
+)
+async def test_a_valid_name_is_suggested_for_an_invalid_one(
+    browser: httpx.AsyncClient, typed: str, advice: str
+) -> None:
+    page = await browser.post("/ui", data={"url": "https://example.com/", "code": typed})
+    assert advice in text_of(page) and f'value="{html.escape(typed)}"' in page.text
+
+
 async def test_a_code_is_found_as_the_list_shows_it(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/a/careers", code="jobs")
     for text in ("/jobs", "/careers", "/a/careers"):

@@ -158,7 +158,7 @@ async def test_chosen_columns_are_used_when_the_links_are_created(browser: httpx
     choices = [("column-0", "title"), ("column-1", "utm_medium"), ("column-2", "tags")]
     created = await send(browser, [*_Form(page.text).fields, *choices])
     exported = await browser.get(created.headers["Location"] + "?csv")
-    assert 'https://example.com/?utm_medium=poster,"A, ""B""",,"bonn,sale"' in exported.text
+    assert 'https://example.com/?utm_medium=poster,"A, ""B""",0,,"bonn,sale"' in exported.text
 
 
 @pytest.mark.parametrize(

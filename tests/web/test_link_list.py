@@ -4,7 +4,9 @@ import asyncio
 import csv
 import html
 import re
+from dataclasses import replace
 from datetime import datetime, timedelta
+from typing import Any
 from unittest.mock import AsyncMock
 from zoneinfo import ZoneInfo
 
@@ -12,7 +14,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links, access_event
-from tests.web.pages import created_code, found, shorten, text_of
+from tests.web.pages import created_code, follow, found, shorten, text_of
 from tests.web.test_list_changes import change, hidden_fields
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.access_record import day_number
@@ -22,6 +24,7 @@ from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
+from urlshortener.links.selection import LinkPage
 from urlshortener.links.service import LinkService
 from urlshortener.principal import ADMIN
 from urlshortener.web import csv_export
@@ -257,6 +260,28 @@ async def test_the_list_stops_counting_if_many_links_match(
     page = text_of(await browser.get("/ui?q=example"))
     assert "More than 2 links" in page
     assert "All links that match" in page
+
+
+async def test_matches_are_not_counted_again_if_the_search_has_found_too_many(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await shorten(browser, "https://example.com/")
+    list_links = LinkService.list
+
+    async def with_many_matches(*arguments: Any, **options: Any) -> LinkPage:
+        return replace(await list_links(*arguments, **options), total=None, min_total=1_001)
+
+    monkeypatch.setattr(LinkService, "list", with_many_matches)
+    assert "More than 1,000 links" in text_of(await browser.get("/ui?q=example"))
+
+
+async def test_a_restored_link_can_be_opened_from_the_message(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await browser.post("/ui/change", data={"action": "delete", "code": "cat"})
+    page = await browser.post(
+        "/ui/change?state=deleted", data={"action": "restore", "code": "cat"}, follow_redirects=True
+    )
+    assert follow(page, "Clicks and settings") == "/ui/links/cat"
 
 
 async def test_links_are_found_by_the_day_of_their_creation(browser: httpx.AsyncClient, clock: Clock) -> None:

@@ -192,8 +192,10 @@ EXPORTED_COLUMNS = (
     "short_url",
     "url",
     "title",
-    "note",
+    "clicks",
+    "last_click_at",
     "tags",
+    "note",
     "starts_at",
     "expires_at",
     "expired_url",
@@ -201,8 +203,6 @@ EXPORTED_COLUMNS = (
     "forward_path",
     "enabled",
     "created_at",
-    "clicks",
-    "last_click_at",
 )
 
 

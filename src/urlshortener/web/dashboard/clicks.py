@@ -158,11 +158,6 @@ class Clicks:
         at, _ = self.graph.buckets[position]
         return local_time(at, self.zone, DAY_AND_MONTH) if self.graph_interval == "day" else self.label(at, reader_zone)
 
-    def format_start_of_day(self, reader_zone: tzinfo) -> str:
-        """Return when a day begins in the reader's time zone, such as `09:00`. Empty if that is midnight."""
-        start = start_of_day(self.last_day, self.zone).astimezone(reader_zone)
-        return "" if start == start_of_day(self.last_day, reader_zone) else f"{start:%H:%M}"
-
 
 @dataclass(frozen=True, slots=True)
 class GroupTotal:

@@ -3,12 +3,13 @@
 import dataclasses
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from datetime import date, timedelta
+from datetime import date, timedelta, tzinfo
 from urllib.parse import urlencode
 
 from starlette.datastructures import QueryParams
 
 from urlshortener.analytics.dimensions import DIMENSIONS
+from urlshortener.analytics.time_series import start_of_day
 from urlshortener.messages import Message
 
 _DAY = timedelta(days=1)
@@ -53,6 +54,12 @@ def calendar_periods(oldest: date, today: date) -> Mapping[str, tuple[date, date
         Message("Last month"): ((first_of_month - _DAY).replace(day=1), first_of_month - _DAY),
     }
     return {label: days for label, days in periods.items() if days[0] >= oldest}
+
+
+def format_start_of_day(day: date, zone: tzinfo, reader_zone: tzinfo) -> str:
+    """Return when a day of `zone` begins for the reader, such as `09:00`. Empty if it begins at the same moment."""
+    start = start_of_day(day, zone)
+    return "" if start == start_of_day(day, reader_zone) else f"{start.astimezone(reader_zone):%H:%M}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,12 +1,14 @@
 """Translates between the HTML forms for links and the values that `LinkService` accepts."""
 
 import re
+import unicodedata
 from collections.abc import Callable, Collection, Mapping
 from datetime import datetime, time, timedelta, tzinfo
 from typing import Any
 
 from urlshortener.analytics.time_series import parse_zone
-from urlshortener.errors import InvalidBody, InvalidRequest
+from urlshortener.errors import InvalidBody, InvalidCode, InvalidRequest
+from urlshortener.links.codes import check_new_code
 from urlshortener.links.link import IF_NONE, MERGE, NEVER, Change, Link
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
 from urlshortener.links.validation import NewLink
@@ -66,6 +68,19 @@ def read_new_link(form: Mapping[str, str]) -> NewLink:
         expired_url=with_scheme(form.get("expired_url", "")) or None,
         reuse=bool(form.get("reuse")),
     )
+
+
+def suggest_code(typed: str) -> InvalidCode | None:
+    """Return an error that suggests a valid code for an invalid one: `spring-fair` for `Spring Fair`.
+
+    Return None if there is no such code.
+    """
+    letters = (each for each in unicodedata.normalize("NFKD", typed.casefold()) if not unicodedata.combining(each))
+    try:
+        code = check_new_code("-".join(re.findall(r"\w+", "".join(letters))))
+    except InvalidCode:
+        return None
+    return InvalidCode(Message("A name cannot contain spaces, accents or symbols. Try “%(code)s”.", code=code))
 
 
 def _tags_of(form: Mapping[str, str]) -> list[str]:

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
+from urlshortener.errors import CodeTaken, InvalidCode, InvalidRequest, NotFound, Unavailable
 from urlshortener.link_key import domain_of, is_link_key
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
@@ -31,6 +31,7 @@ from urlshortener.web.dashboard.link_form import (
     error_messages,
     read_new_link,
     similar_link_form,
+    suggest_code,
     target_of,
 )
 from urlshortener.web.dashboard.list_view import PERIODS as LIST_PERIODS
@@ -111,6 +112,8 @@ class ListPages:
                 link, _ = await self._links.create_or_reuse(principal, read_new_link(form), own_hosts)
         except CodeTaken as error:
             return await self._list_page(request, principal, form, await self._explain_taken(principal, error))
+        except InvalidCode as error:
+            return await self._list_page(request, principal, form, suggest_code(form.get("code", "")) or error)
         except InvalidRequest as error:
             return await self._list_page(request, principal, form, error)
         except Unavailable as error:
@@ -216,6 +219,7 @@ class ListPages:
             changed=[link.code for link in page.links if link.code in changed],
             created=await self._find_link(principal, request.query_params.get("created")),
             replaced=await self._find_link(principal, form.get("replaces") or request.query_params.get("replaces")),
+            restored=await self._find_link(principal, _restored_code(request)),
             message=await self._message(request, principal, deleted),
             undo=Undo("restore", deleted) if deleted else toggle,
             can_restore=request.query_params.get("done") == "delete",
@@ -278,3 +282,9 @@ class ListPages:
         except NotFound:
             return codes
         return []
+
+
+def _restored_code(request: Request) -> str | None:
+    """Return the code of the link that was just restored, if it was the only one."""
+    query = request.query_params
+    return query.get("changed") if (query.get("done"), query.get("count")) == ("restore", "1") else None

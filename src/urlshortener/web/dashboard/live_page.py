@@ -119,6 +119,7 @@ class LivePage:
             bars=bars,
             round_up=round_up,
             height=HEIGHT,
+            calendar=self._analytics.calendar,
             is_incomplete=loop_time - self._unknown_at < SHOWN_SECONDS,
             zone=reader_zone(request),
         )

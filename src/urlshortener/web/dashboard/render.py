@@ -28,7 +28,7 @@ from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
 from urlshortener.web.dashboard import ACTIVITY, HOME, IMPORT_RESULT, QR_CODES, TAGS, UNDO
-from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, calendar_periods
+from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, calendar_periods, format_start_of_day
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
     ROLE_NAMES,
@@ -244,6 +244,7 @@ _TEMPLATES.globals |= {
     "undo_url": undo_url,
     "count_links": count_links,
     "calendar_periods": calendar_periods,
+    "format_start_of_day": format_start_of_day,
     "readable_url": readable_url,
     "parameters_of": parameters_of,
     "short_target": short_target,

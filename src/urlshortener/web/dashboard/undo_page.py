@@ -18,6 +18,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard.activity import format_change_cursor, parse_change_cursor, read_name
+from urlshortener.web.dashboard.activity_rows import MAX_PAUSE
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import reader_zone, redirect, render, undo_url
@@ -122,6 +123,7 @@ class UndoPage:
             action=_url(scope),
             step=step,
             last_kept=last_kept,
+            splits_burst=any(scope.since - entry.change.changed_at <= MAX_PAUSE for entry in last_kept),
             kept_links=await self._links.get_many(principal, [entry.code for entry in last_kept]),
             groups=_by_outcome(shown),
             is_first_page=cursor is None,

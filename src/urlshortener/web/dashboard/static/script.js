@@ -46,6 +46,7 @@ async function copyFrom(button, pendingCopy) {
   if (!isCopied) return complain(texts().copyFailed);
   if (document.getElementById("complaint").textContent === texts().copyFailed) complain("");
   button.dataset.label ??= button.textContent;
+  button.style.minWidth = `${button.offsetWidth}px`; // so that the next button does not move under the pointer
   button.lastChild.textContent = texts().copied;
   announce(texts().copiedName.replace("{}", () => button.dataset.name ?? text));
   setTimeout(() => { button.lastChild.textContent = button.dataset.label; }, 3000);
@@ -696,7 +697,7 @@ document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk".includes(event.key)) return;
   if (!usesShortcuts() || event.target.closest("dialog") || document.querySelector(":popover-open")) return;
   if (event.target.matches(TEXT_FIELD)) {
-    if (event.key === "Escape" && document.getElementById("shortcuts")) {
+    if (event.key === "Escape" && document.querySelector("#shortcuts, .settings")) {
       event.preventDefault(); // the browser would empty the search field, but the list would stay filtered
       event.target.blur();
     }
