@@ -109,13 +109,13 @@ def create_examples(service: Process) -> None:
         service.ask(*arguments).check_returncode()
 
 
-async def add_past(folder: Path, now: datetime) -> None:
+async def backdate_and_add_clicks(folder: Path, now: datetime) -> None:
     """Make the links older, and count their clicks since then. The service must be stopped."""
     with contextlib.closing(sqlite3.connect(folder / "links.db")) as connection, connection:
         times = [(f"{now - timedelta(link.age_days):%F %T.%f}", link.code) for link in EXAMPLES]
         connection.executemany("UPDATE links SET created_at = ? WHERE code = ?", times)
     settings, reader = Settings.read({"DATA_DIR": str(folder)}), AccessReader(Locations())
-    # A store breaks down only recent clicks. So a new one is needed, whose clock follows the events.
+    # A store ignores the sources and times of late clicks. So use a new one, whose clock follows the events.
     (folder / "stats.db").unlink()
     analytics = SqliteAnalytics(folder / "stats.db", retention=settings.series_retention, clock=lambda: now)
     for _, group in groupby(sorted(_events(now), key=lambda event: event.at), lambda event: event.at.date()):
@@ -155,7 +155,7 @@ def take_screenshots(browser: Browser, url: str, folder: Path, language: str) ->
             page = context.new_page()
             page.request.post("/ui/sign-in", form={"key": API_KEY}, headers={"Origin": url}, max_redirects=0)
             for name, path in PAGES.items():
-                page.goto(path, wait_until="networkidle" if name == "tags" else "load")
+                page.goto(path, wait_until="networkidle" if name == "tags" else "load")  # tags load their clicks later
                 page.screenshot(path=folder / f"{name}-{window}-{scheme}.png", full_page=True)
                 if name in _IN_README and (window, scheme, language) == ("wide", "light", "en"):
                     page.screenshot(path=ROOT / "docs" / "pictures" / f"{name}.png")
@@ -170,7 +170,7 @@ def main() -> None:
         service.start()
         create_examples(service)
         service.stop()
-        asyncio.run(add_past(service.folder / "data", utc_now()))
+        asyncio.run(backdate_and_add_clicks(service.folder / "data", utc_now()))
         service.change_settings(PUBLIC_URL="" if arguments.serve else PUBLIC_URL)
         service.start()
         if arguments.serve:

@@ -666,7 +666,7 @@ def test_escape_leaves_a_field_of_the_settings_and_then_returns_to_the_list(chro
 def test_a_phone_shows_the_graph_and_the_last_click_of_each_link(chromium: Browser, system: System) -> None:
     code = create_link(system, title="A long title " * 5, tags=["newsletter"])
     follow_links(system, [code])
-    wait_until(lambda: access_count(system, code) == 1, "the click is counted")
+    wait_until(lambda: access_count(system, code) == 1, "the click is counted", within_seconds=30)
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?q={code}")

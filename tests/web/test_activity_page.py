@@ -407,19 +407,24 @@ async def test_a_subtle_change_of_a_url_is_marked(browser: httpx.AsyncClient, ol
 
 async def test_the_activity_of_a_person_leads_to_the_preview_of_an_undo(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
-    preview = await browser.get(follow(await browser.get("/ui/activity?name=admin"), "Undo several actions…"))
+    page = await browser.get("/ui/activity?name=admin")
+    preview = await browser.get(follow(page, "Undo several actions…"), follow_redirects=True)
     assert " cat " in text_of(preview).partition("This will be undone")[2]
 
 
-async def test_the_undo_includes_the_whole_latest_burst_of_changes(browser: httpx.AsyncClient, clock: Clock) -> None:
-    for code, pause_seconds in (("ant", 600), ("bee", 0.1), ("cat", 0.1)):
-        await shorten(browser, "https://example.com/", code=code)
-        clock.advance(seconds=pause_seconds)
+async def test_the_undo_includes_the_whole_latest_burst_of_changes(
+    browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("urlshortener.web.dashboard.undo_page._ENTRIES_PER_READ", 10)
+    await shorten(browser, "https://example.com/first", code="cat")
+    clock.advance(minutes=10)
+    for number in range(25):  # more than a page of "Activity" shows
+        clock.advance(seconds=0.01)
+        await save(browser, "cat", url=f"https://evil.example/{number}")
     page = await browser.get("/ui/activity?name=admin")
-    preview = text_of(await browser.get(follow(page, "Undo several actions…")))
-    undone, _, kept = preview.partition("Last action that will be kept")
-    assert " bee " in undone and " cat " in undone and " ant " in kept
-    assert "also active just before" not in preview
+    preview = await browser.get(follow(page, "Undo several actions…"), follow_redirects=True)
+    assert "example.com/first" in text_of(preview).partition("Last action that will be kept")[0]
+    assert "also active just before" not in preview.text
 
-    only_cat = {"name": "admin", "since": (clock.at - timedelta(seconds=0.1)).isoformat()}
-    assert "admin was also active just before" in text_of(await browser.get("/ui/activity/undo", params=only_cat))
+    only_last = await browser.get("/ui/activity/undo", params={"name": "admin", "since": clock.at.isoformat()})
+    assert (await browser.get(follow(only_last, "Include them"), follow_redirects=True)).url == preview.url

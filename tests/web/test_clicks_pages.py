@@ -202,6 +202,14 @@ async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.As
     )
 
 
+async def test_the_explanation_derives_the_number_of_the_period(
+    campaign: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await stats.record([access_event("cat", number, clock.at, user_agent="curl/8.0") for number in (100, 101)])
+    page = await campaign.get("/ui/links/cat?period=7d&why=1")
+    assert "9 clicks in total − 2 by bots = 7 by people" in text_of(page)
+
+
 async def test_a_period_without_clicks_has_advice_instead_of_a_graph(campaign: httpx.AsyncClient) -> None:
     await shorten(campaign, "https://example.com/", code="new")
     for path, advice in (

@@ -2,8 +2,8 @@
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import date, datetime, timedelta, tzinfo
-from itertools import groupby, pairwise
+from datetime import date, timedelta, tzinfo
+from itertools import groupby
 from typing import Any
 
 from urlshortener.accounts.history import AccountChange
@@ -13,10 +13,8 @@ from urlshortener.web.dashboard.change_descriptions import count_that_fit
 
 _ROWS_ON_A_PAGE = 20
 _NAMED_LINKS = 3  # in a combined row; entries are only combined if there are more links than this
+_MAX_PAUSE = timedelta(minutes=2)  # between two entries of a row
 _MAX_ENTRIES = 250  # on a page; this limits its time and its memory, because an entry can need 100 kB
-
-MAX_PAUSE = timedelta(minutes=2)
-"""Entries with at most this much time between them probably belong to the same task."""
 
 _CREATED = Message("created these links")
 # Changes of a URL are never combined, because each of them may be a hijack.
@@ -91,12 +89,6 @@ class ActivityRows:
     def link_rows(self) -> Sequence[LinkRow]:
         return [row for row in self.rows if isinstance(row, LinkRow)]
 
-    @property
-    def start_of_latest_burst(self) -> datetime:
-        """When the latest series of changes to links without a longer pause began. There must be `link_rows`."""
-        times = [entry.change.changed_at for row in self.link_rows for entry in row.entries]
-        return next((later for later, earlier in pairwise(times) if later - earlier > MAX_PAUSE), times[-1])
-
     def by_day(self, zone: tzinfo) -> Sequence[tuple[date, Sequence[Row]]]:
         return [(day, list(rows)) for day, rows in groupby(self.rows, lambda row: _day(row, zone))]
 
@@ -144,7 +136,7 @@ def _combine(run: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
 def _belong_together(later: ActivityEntry, earlier: ActivityEntry, zone: tzinfo) -> bool:
     return (
         later.change.changed_by == earlier.change.changed_by
-        and later.change.changed_at - earlier.change.changed_at <= MAX_PAUSE
+        and later.change.changed_at - earlier.change.changed_at <= _MAX_PAUSE
         and _action(later.change) == _action(earlier.change)
         and _day(later, zone) == _day(earlier, zone)
     )

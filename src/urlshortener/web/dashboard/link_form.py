@@ -70,17 +70,15 @@ def read_new_link(form: Mapping[str, str]) -> NewLink:
     )
 
 
-def suggest_code(typed: str) -> InvalidCode | None:
-    """Return an error that suggests a valid code for an invalid one: `spring-fair` for `Spring Fair`.
-
-    Return None if there is no such code.
-    """
-    letters = (each for each in unicodedata.normalize("NFKD", typed.casefold()) if not unicodedata.combining(each))
+def suggest_code(typed: str) -> str | None:
+    """Return a valid code for a text with characters that are not allowed: `spring-fair` for `Spring Fair`."""
+    if typed.isascii() and re.fullmatch(r"[\w-]*", typed):
+        return None
+    without_accents = re.sub("[\u0300-\u036f'’]", "", unicodedata.normalize("NFKD", typed).casefold())
     try:
-        code = check_new_code("-".join(re.findall(r"\w+", "".join(letters))))
+        return check_new_code("-".join(re.findall(r"\w+", without_accents)))
     except InvalidCode:
         return None
-    return InvalidCode(Message("A name cannot contain spaces, accents or symbols. Try “%(code)s”.", code=code))
 
 
 def _tags_of(form: Mapping[str, str]) -> list[str]:

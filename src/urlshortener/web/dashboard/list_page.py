@@ -113,7 +113,7 @@ class ListPages:
         except CodeTaken as error:
             return await self._list_page(request, principal, form, await self._explain_taken(principal, error))
         except InvalidCode as error:
-            return await self._list_page(request, principal, form, suggest_code(form.get("code", "")) or error)
+            return await self._list_page(request, principal, form, _with_suggestion(error, form.get("code", "")))
         except InvalidRequest as error:
             return await self._list_page(request, principal, form, error)
         except Unavailable as error:
@@ -282,6 +282,12 @@ class ListPages:
         except NotFound:
             return codes
         return []
+
+
+def _with_suggestion(error: InvalidCode, typed: str) -> InvalidCode:
+    if code := suggest_code(typed):
+        return InvalidCode(Message("Spaces, accents and symbols are not allowed. Try “%(code)s”.", code=code))
+    return error
 
 
 def _restored_code(request: Request) -> str | None:

@@ -1,8 +1,8 @@
 """The page on which admins undo everything that a person or an API key has done after a time."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
 from enum import Enum
 from urllib.parse import urlencode
 
@@ -12,13 +12,12 @@ from starlette.responses import Response
 from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.errors import InvalidParameter
 from urlshortener.links.bulk_undo import BulkUndo, UndoPlan, UndoScope, UndoStep
-from urlshortener.links.history import ActivityFilter, ChangeCursor
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard.activity import format_change_cursor, parse_change_cursor, read_name
-from urlshortener.web.dashboard.activity_rows import MAX_PAUSE
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import reader_zone, redirect, render, undo_url
@@ -26,6 +25,8 @@ from urlshortener.web.public_url import PublicUrl
 
 _MAX_SHOWN_PLANS = 20
 _MAX_LISTED_FOR_REVIEW = 20
+_MAX_PAUSE = timedelta(minutes=2)  # a longer one ends a burst of actions
+_ENTRIES_PER_READ, _MAX_READS = 100, 10  # to find the start of a burst
 _YEARS = range(1970, 9000)  # other years may overflow when they are converted to a time zone
 
 
@@ -93,8 +94,13 @@ class UndoPage:
         self._public_url = public_url
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show what would be undone, in pages. After the last step, show the result."""
+        """Show what would be undone, in pages. After the last step, show the result.
+
+        With the query parameter `burst`, first move `since` back to include the actions just before it.
+        """
         scope = _read_scope(request, principal)
+        if "burst" in request.query_params:
+            return redirect(_url(replace(scope, since=await self._start_of_burst(scope))))
         credentials, zone = await self._credentials.find(principal, scope.author), reader_zone(request)
         if "undone" in request.query_params:
             done = _Progress.read(request.query_params.multi_items())
@@ -113,8 +119,7 @@ class UndoPage:
         step = self._undo.mark_refused(await self._undo.plan_step(scope, cursor), own_hosts)
         shown = step.plans[: min(_count_that_fit(step, scope), _MAX_SHOWN_PLANS)]
         older = step.cursors[shown[-1].link.code] if len(shown) < len(step.plans) else step.next
-        before = ChangeCursor(scope.since, "", 0)
-        last_kept = await self._links.activity(principal, ActivityFilter(scope.author), 1, before)
+        last_kept = await self._entries_before(scope.since, scope, 1)
         return await render(
             "undo.html",
             name=scope.author,
@@ -123,7 +128,7 @@ class UndoPage:
             action=_url(scope),
             step=step,
             last_kept=last_kept,
-            splits_burst=any(scope.since - entry.change.changed_at <= MAX_PAUSE for entry in last_kept),
+            splits_burst=any(scope.since - entry.change.changed_at <= _MAX_PAUSE for entry in last_kept),
             kept_links=await self._links.get_many(principal, [entry.code for entry in last_kept]),
             groups=_by_outcome(shown),
             is_first_page=cursor is None,
@@ -132,6 +137,22 @@ class UndoPage:
             describe=describe,
             zone=zone,
         )
+
+    async def _start_of_burst(self, scope: UndoScope) -> datetime:
+        """Go back from `since` to the first action after a pause, or as far as _MAX_READS allows."""
+        start = scope.since
+        for _ in range(_MAX_READS):
+            entries = await self._entries_before(start, scope, _ENTRIES_PER_READ)
+            for entry in entries:
+                if start - entry.change.changed_at > _MAX_PAUSE:
+                    return start
+                start = entry.change.changed_at
+            if len(entries) < _ENTRIES_PER_READ:
+                break
+        return start
+
+    async def _entries_before(self, time: datetime, scope: UndoScope, limit: int) -> Sequence[ActivityEntry]:
+        return await self._links.activity(scope.admin, ActivityFilter(scope.author), limit, ChangeCursor(time, "", 0))
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Do the next step. With JavaScript, the page that shows the progress submits its form at once to continue."""
