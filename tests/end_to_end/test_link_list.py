@@ -674,6 +674,16 @@ def test_a_phone_shows_the_graph_and_the_last_click_of_each_link(chromium: Brows
             expect(page.locator(f".links {part}")).to_be_in_viewport(ratio=1)
 
 
+def test_a_suggested_name_is_accepted_with_one_click(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.get_by_label("Shorten a link").fill("https://example.com/party")
+        page.get_by_placeholder("optional name").fill("Summer Party")
+        page.keyboard.press("Enter")
+        page.get_by_role("button", name="Use /summer-party").click()
+        expect(page.get_by_label("New link")).to_contain_text("/summer-party")
+
+
 def test_a_link_can_be_shared_if_the_browser_supports_it(chromium: Browser, system: System) -> None:
     code = create_link(system)
     with new_page(chromium) as page:

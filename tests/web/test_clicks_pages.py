@@ -48,7 +48,7 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
         "Previous period": "6",
         "Bots (not included)": "0",
         "All time": "27",
-        "Last click": "Nov 23, 2026, 09:00",
+        "Last click": "today, 09:00",
     }
     links = re.findall(r'href="/ui/links/(\w+)\?period=7d">.*?"hint"> ([^<]*).*?<td>(\d+)', page.text)
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]

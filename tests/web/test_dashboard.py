@@ -170,10 +170,10 @@ async def test_a_full_list_has_at_most_60_kb(browser: httpx.AsyncClient, archive
 @pytest.mark.parametrize(
     ("typed", "advice"),
     [
-        ("Spring Fair!", "Try “spring-fair”."),
-        ("Größe & Café", "Try “grosse-cafe”."),
+        ("Spring Fair!", "Use /spring-fair "),
+        ("Größe & Café", "Use /grosse-cafe "),
         ("春のセール", "3 to 64 characters"),
-        ("It's on™", "Try “its-ontm”."),
+        ("It’s on™", "Use /its-ontm "),
         ("x" * 63 + "--", "3 to 64 characters"),
         ("a!", "3 to 64 characters"),
         ("Admin", "is reserved"),

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import CodeTaken, InvalidCode, InvalidRequest, NotFound, Unavailable
+from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
 from urlshortener.link_key import domain_of, is_link_key
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
@@ -100,6 +100,8 @@ class ListPages:
         If it has the field `replaces`, copy the settings of the link with this code.
         """
         form = await read_form(request)
+        if "suggested_code" in form:  # the button beside an invalid code
+            form = form | {"code": form["suggested_code"]}
         if "fill" in form:
             campaign = dict.fromkeys(PARAMETERS, "") | dict(parse_qsl(form["fill"]))
             return await self._list_page(request, principal, form | campaign)
@@ -112,8 +114,6 @@ class ListPages:
                 link, _ = await self._links.create_or_reuse(principal, read_new_link(form), own_hosts)
         except CodeTaken as error:
             return await self._list_page(request, principal, form, await self._explain_taken(principal, error))
-        except InvalidCode as error:
-            return await self._list_page(request, principal, form, _with_suggestion(error, form.get("code", "")))
         except InvalidRequest as error:
             return await self._list_page(request, principal, form, error)
         except Unavailable as error:
@@ -210,6 +210,7 @@ class ListPages:
             "links.html",
             form={**dict.fromkeys(NEW_LINK_FIELDS, ""), **form},
             errors=error_messages(error, ["code"] if "replaces" in form else NEW_LINK_FIELDS),
+            suggested_code=error and suggest_code(form.get("code", "")),
             target=target_of(form),
             has_campaign=any(form.get(name) for name in PARAMETERS),
             parameters=PARAMETERS,
@@ -282,12 +283,6 @@ class ListPages:
         except NotFound:
             return codes
         return []
-
-
-def _with_suggestion(error: InvalidCode, typed: str) -> InvalidCode:
-    if code := suggest_code(typed):
-        return InvalidCode(Message("Spaces, accents and symbols are not allowed. Try “%(code)s”.", code=code))
-    return error
 
 
 def _restored_code(request: Request) -> str | None:

@@ -365,6 +365,7 @@ document.addEventListener("click", (event) => {
 document.addEventListener("toggle", ({ target }) => {
   const isOpenedByUser = target.open && target.firstElementChild.matches(":focus, :hover");
   if (isOpenedByUser && target.matches(".danger, .settings > *")) target.scrollIntoView({ block: "nearest" });
+  if (isOpenedByUser && target.matches("#downloads, #share")) target.lastElementChild.scrollIntoView({ block: "nearest" });
 }, true);
 
 const SCREEN_READER_DELAY_MS = 250; // time for a screen reader to notice a new page
