@@ -97,7 +97,15 @@ _IN_README = "links", "link"
 _WINDOWS = {"wide": (1280, 800), "narrow": (360, 740)}
 
 
-def create_examples(service: Process) -> None:
+def start_with_examples(service: Process) -> None:
+    service.start()
+    _create_examples(service)
+    service.stop()
+    asyncio.run(_backdate_and_add_clicks(service.folder / "data", utc_now()))
+    service.start()
+
+
+def _create_examples(service: Process) -> None:
     """Create links, a change and accounts. The service must be running."""
     with httpx.Client(base_url=f"{service.urls[0]}/api/v1", headers=WITH_KEY) as client:
         for link in EXAMPLES:
@@ -109,7 +117,7 @@ def create_examples(service: Process) -> None:
         service.ask(*arguments).check_returncode()
 
 
-async def backdate_and_add_clicks(folder: Path, now: datetime) -> None:
+async def _backdate_and_add_clicks(folder: Path, now: datetime) -> None:
     """Make the links older, and count their clicks since then. The service must be stopped."""
     with contextlib.closing(sqlite3.connect(folder / "links.db")) as connection, connection:
         times = [(f"{now - timedelta(link.age_days):%F %T.%f}", link.code) for link in EXAMPLES]
@@ -166,13 +174,8 @@ def main() -> None:
     parser.add_argument("--language", default="en", help="the language of the browser")
     parser.add_argument("--serve", action="store_true", help="take no screenshots, but keep the service running")
     arguments = parser.parse_args()
-    with contextlib.closing(Process("run", {})) as service:
-        service.start()
-        create_examples(service)
-        service.stop()
-        asyncio.run(backdate_and_add_clicks(service.folder / "data", utc_now()))
-        service.change_settings(PUBLIC_URL="" if arguments.serve else PUBLIC_URL)
-        service.start()
+    with contextlib.closing(Process("run", {} if arguments.serve else {"PUBLIC_URL": PUBLIC_URL})) as service:
+        start_with_examples(service)
         if arguments.serve:
             print(f"Open {service.urls[0]}/ui, and sign in with the key {API_KEY}. Press Ctrl-C to stop.", flush=True)
             with contextlib.suppress(KeyboardInterrupt):

@@ -69,7 +69,7 @@ class SqlLinkLists:
         return LinkPage(found, PageCursor(rows[limit - 1][len(_COLUMNS)], unique), total, min_total)
 
     async def _list(self, query: ListQuery) -> _Found:
-        if query.can_use_order_of_link_tags and query.filter.needs_only_link_tags:
+        if query.can_use_tag_index_order and query.filter.needs_only_link_tags:
             return _Found(await self._read_in_order(query, []))
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):

@@ -47,7 +47,7 @@ class ListQuery:
         return self.filter.selection.state == DELETED
 
     @property
-    def can_use_order_of_link_tags(self) -> bool:
+    def can_use_tag_index_order(self) -> bool:
         """Whether an index of `link_tags` has the order of this list."""
         return self.sort in _ORDERS_OF_TAGS and self.filter.can_use_link_tags
 
@@ -89,7 +89,7 @@ def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
     Without a tag, a list by clicks has two: the links with clicks, and then all others by code.
     """
     sort, after, columns = query.sort, query.after, query.columns
-    if query.can_use_order_of_link_tags:
+    if query.can_use_tag_index_order:
         key = value, code = _ORDERS_OF_TAGS[sort]
         rows = select(*columns, value).join_from(link_tags, links, links.c.code == code)
         return [IndexRange(key, query.filter.in_link_tags(), rows).after(after)]

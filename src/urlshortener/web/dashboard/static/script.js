@@ -470,6 +470,7 @@ for (const name of ["pointermove", "pointerdown"]) {
 document.addEventListener("input", (event) => {
   if (event.isTrusted) complain("");
   event.target.form?.querySelector(".saved")?.remove();
+  if (event.isTrusted && event.target.id === "code") document.querySelector("[name=suggested_code]")?.remove();
 });
 
 // ---- list of links
