@@ -81,6 +81,7 @@ _USER_AGENTS = {
 PAGES = {
     "links": "/ui",
     "search": "/ui?q=webinar",
+    "filters": "/ui?state=active&sort=clicks",
     "no-match": "/ui?q=giraffe",
     "link": "/ui/links/pricing",
     "link-explained": "/ui/links/pricing?why=1",

@@ -175,6 +175,7 @@ def test_a_person_finds_the_links_of_a_campaign_and_shares_the_list(chromium: Br
         page.get_by_role("link", name="spring sale").first.click()
         expect(page.get_by_role("link", name="Remove the filter spring sale")).to_be_visible()
         campaign = listed.count()
+        page.get_by_text("Filter and sort").click()
         page.get_by_label("State").select_option("Active")
         expect(page).to_have_url(re.compile("state=active"))
         page.get_by_label("Order").select_option("Last changed")
@@ -365,11 +366,13 @@ def test_everything_works_without_javascript(chromium: Browser, system: System) 
         expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
         page.get_by_role("link", name="All links").click()
         page.get_by_label("Search").fill(code)
+        page.get_by_text("Filter and sort").click()
         page.get_by_label("State").select_option("Disabled")
         page.get_by_role("button", name="Show").click()
         expect(page.get_by_role("listitem")).to_have_count(1)
         page.get_by_role("listitem").get_by_role("link").first.click()
         page.get_by_role("link", name="Settings", exact=True).click()
+        page.get_by_role("button", name="More actions").click()
         page.get_by_role("button", name="Delete", exact=True).click()
         expect(page.get_by_role("link", name=code)).to_have_count(0)
         open_menu(page, "Account").get_by_role("button", name="Sign out").click()
@@ -388,9 +391,9 @@ def test_on_a_phone_the_navigation_has_one_row_and_a_menu_without_javascript(chr
         expect(page.get_by_role("heading", name="People")).to_be_visible()
 
 
-@pytest.mark.parametrize("has_scripts", [False, True])
-def test_on_a_phone_the_actions_of_a_link_are_in_a_menu(chromium: Browser, system: System, has_scripts: bool) -> None:
-    with new_page(chromium, java_script_enabled=has_scripts, **LOOKS["narrow and dark"]) as page:
+@pytest.mark.parametrize(("has_scripts", "look"), [(False, "narrow and dark"), (True, "wide")])
+def test_the_actions_of_a_link_are_in_a_menu(chromium: Browser, system: System, has_scripts: bool, look: str) -> None:
+    with new_page(chromium, java_script_enabled=has_scripts, **LOOKS[look]) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{create_link(system)}")
         expect(page.get_by_role("button", name="Disable")).to_be_hidden()
@@ -505,6 +508,7 @@ def test_an_invited_admin_invites_a_colleague(chromium: Browser, system: System)
         page.get_by_role("combobox", name="Role of ben@example.org").select_option("editor")
         page.get_by_label("Save the role of ben@example.org").click()
         expect(page.get_by_text("Saved.")).to_be_visible()
+        page.get_by_role("button", name="More actions: ben@example.org").click()
         page.get_by_role("button", name="Remove ben@example.org").click()
         expect(page.get_by_role("heading", name="Remove ben@example.org?")).to_be_visible()
         _check(page)

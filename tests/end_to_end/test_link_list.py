@@ -103,6 +103,7 @@ def test_the_tag_of_a_similar_link_follows_its_campaign(chromium: Browser, syste
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.get_by_role("button", name="More actions").click()
         page.get_by_role("link", name="Create a similar link").click()
         page.locator(".shorten").get_by_label("Campaign name").fill("winter")
         page.keyboard.press("Enter")
@@ -334,10 +335,25 @@ def test_selected_links_are_downloaded(chromium: Browser, system: System) -> Non
         expect(rows.first.get_by_role("checkbox")).to_be_checked()
 
 
+def test_a_column_heading_sorts_the_list_and_keeps_the_search(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?q={code}")
+        heading = page.get_by_role("link", name="Sort by: Total clicks")
+        heading.click()
+        expect(page).to_have_url(f"{pages_of(system)}/ui?q={code}&sort=clicks")
+        expect(heading).to_have_attribute("aria-current", "true")
+        expect(heading).to_be_focused()
+        heading.click()
+        expect(page).to_have_url(f"{pages_of(system)}/ui?q={code}")
+
+
 def test_the_list_is_filtered_by_a_typed_tag(chromium: Browser, system: System) -> None:
     create_link(system, tags=["typed tag"])
     with new_page(chromium) as page:
         rows = open_list(page, system, 1)
+        page.get_by_text("Filter and sort").click()
         page.get_by_label("Filter by tag").fill("Typed")
         expect(rows).to_have_count(0)
         expect(page.locator("#listed-tags option", has_text="typed tag")).to_have_count(1)
@@ -357,7 +373,7 @@ def test_a_shortcut_unfolds_its_field_in_a_narrow_window(chromium: Browser, syst
 def test_the_list_is_filtered_when_a_date_is_chosen(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 1)
-        page.get_by_text("Dates", exact=True).click()
+        page.get_by_text("Filter and sort").click()
         _check(page)
         page.get_by_label("Created on or before").fill("2020-01-01")
         expect(rows).to_have_count(0)
@@ -429,6 +445,7 @@ def test_a_link_is_disabled_and_enabled_at_the_top_of_its_page(chromium: Browser
         open_list(page, system, 1).first.get_by_role("link").first.click()
         page.get_by_role("link", name="History").click()
         expect(page.get_by_text("created the link")).to_be_visible()
+        page.get_by_role("button", name="More actions").click()
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
         page.get_by_role("button", name="Enable").click()
@@ -438,20 +455,22 @@ def test_a_link_is_disabled_and_enabled_at_the_top_of_its_page(chromium: Browser
 def test_the_second_click_of_a_double_click_is_ignored_after_the_response(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("link").first.click()
+        page.get_by_role("button", name="More actions", exact=True).click()
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
         page.get_by_title("Other periods").hover()
         page.mouse.down(click_count=2)
         page.mouse.up(click_count=2)
-        expect(page.get_by_role("link", name="Yesterday")).to_be_hidden()
+        expect(page.get_by_role("link", name="Last week")).to_be_hidden()
         page.get_by_title("Other periods").click()
-        expect(page.get_by_role("link", name="Yesterday")).to_be_visible()
+        expect(page.get_by_role("link", name="Last week")).to_be_visible()
 
 
 def test_the_heading_gets_the_focus_after_a_link_is_disabled(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("link").first.click()
         expect(page.get_by_role("heading", level=1)).to_be_focused()
+        page.get_by_role("button", name="More actions").click()
         page.get_by_role("button", name="Disable").press("Enter")
         expect(page.get_by_role("heading", level=1, name="disabled")).to_be_focused()
 
@@ -718,6 +737,7 @@ def test_tag_fields_also_suggest_tags_that_are_not_on_the_page(chromium: Browser
         page.goto(f"{pages_of(system)}/ui?q={code}")
         suggestion = page.locator("#listed-tags option", has_text="<a hidden tag>")
         expect(suggestion).to_have_count(0)
+        page.get_by_text("Filter and sort").click()
         page.get_by_label("Filter by tag").focus()
         expect(suggestion).to_have_count(1)
 

@@ -163,6 +163,7 @@ def test_a_tag_can_be_typed_while_the_list_is_sorted(chromium: Browser, system: 
     code = create_link(system)
     with new_page(chromium) as page:
         sign_in(page, system)
+        page.get_by_text("Filter and sort").click()
         held, field = hold_next(page, "sort=changed"), page.get_by_label("Tag", exact=True)
         page.get_by_label("Order").select_option("changed")
         page.get_by_label(f"Select {code}").check()
@@ -178,6 +179,7 @@ def test_the_tag_filter_can_be_typed_while_a_change_is_sent(chromium: Browser, s
     code = create_link(system)
     with new_page(chromium) as page:
         sign_in(page, system)
+        page.get_by_text("Filter and sort").click()
         held, field = hold_next(page, "/ui/change"), page.get_by_label("Filter by tag")
         page.get_by_label(f"Select {code}").check()
         page.get_by_role("button", name="Disable").click()
@@ -331,6 +333,7 @@ def test_a_filter_waits_for_a_change_and_then_clears_the_selection(chromium: Bro
     code = create_link(system)
     with new_page(chromium) as page:
         sign_in(page, system)
+        page.get_by_text("Filter and sort").click()
         held, urls = hold_next(page, "/ui/change"), []
         page.on("request", lambda request: urls.append(request.url))
         page.get_by_label(f"Select {code}").check()
@@ -350,6 +353,7 @@ def test_a_change_cancels_a_search_which_is_repeated_even_if_the_change_fails(
     code = create_link(system)
     with new_page(chromium, has_errors=True) as page:
         sign_in(page, system)
+        page.get_by_text("Filter and sort").click()
         changing, sorting = hold_next(page, "/ui/change"), hold_next(page, "sort=changed")
         page.get_by_label(f"Select {code}").check()
         page.get_by_label("Order").select_option("changed")
@@ -407,6 +411,7 @@ def test_input_after_a_delayed_search_is_kept(chromium: Browser, system: System)
     first, second, third = (create_link(system) for _ in range(3))
     with new_page(chromium) as page:
         sign_in(page, system)
+        page.get_by_text("Filter and sort").click()
         held, field = hold_next(page, "/ui/change"), page.get_by_label("Tag", exact=True)
         page.get_by_label(f"Select {first}").check()
         page.get_by_role("button", name="Disable").click()

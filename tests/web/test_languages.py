@@ -19,7 +19,7 @@ from urlshortener.findings import Finding
 from urlshortener.messages import Message, without_full_stop
 from urlshortener.web import pages, translation
 from urlshortener.web.dashboard import render
-from urlshortener.web.dashboard.labels import value_name
+from urlshortener.web.dashboard.labels import author_name, value_name
 from urlshortener.web.dashboard.render import count_links
 from urlshortener.web.translation import (
     format_percent,
@@ -71,6 +71,20 @@ def test_translations_and_their_values_are_escaped(source: str, monkeypatch: pyt
     monkeypatch.setattr(translation, "_catalogue", lambda _: HostileCatalogue())
     template = load_templates("urlshortener.web").from_string(source)
     assert template.render(a="<i>%s", message=Message("%(a)s", a="<i>%s")) == "&#34;&gt;&lt;b&gt;&lt;i&gt;%s"
+
+
+@pytest.mark.parametrize(
+    ("stored", "shown"),
+    [
+        ("ana@example.org", "ana@example.org"),
+        ("key News", "Schlüssel News"),
+        ("undo by admin", "admin (Rücknahme)"),
+        ("undo by key undo by 100%", "Schlüssel undo by 100% (Rücknahme)"),
+    ],
+)
+def test_the_prefixes_of_authors_are_translated(stored: str, shown: str) -> None:
+    with use_language("de"):
+        assert author_name(stored) == shown
 
 
 async def test_a_chosen_language_overrides_that_of_the_browser(visitor: httpx.AsyncClient) -> None:

@@ -22,7 +22,7 @@ from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 
 # Precedes the name of the admin in the history, so that a later undo can tell these changes from manual ones.
-_UNDO_PREFIX = "undo by "
+UNDO_NAME_PREFIX = "undo by "
 
 # A change can need 100 kB, so these limits also bound the memory of a step.
 _LINKS_PER_STEP = 50
@@ -136,7 +136,7 @@ def _is_approved(changes: Sequence[LinkChange], scope: UndoScope) -> bool:
     """
     later = takewhile(lambda change: change.changed_by != scope.author, reversed(changes))
     switches = [(change.changed_by, change.fields["enabled"][1]) for change in later if "enabled" in change.fields]
-    is_disabled_by_undo = any(name.startswith(_UNDO_PREFIX) and not enabled for name, enabled in switches)
+    is_disabled_by_undo = any(name.startswith(UNDO_NAME_PREFIX) and not enabled for name, enabled in switches)
     return is_disabled_by_undo and switches[0] == (scope.admin.name, True)
 
 
@@ -151,7 +151,7 @@ def _is_used_by_others(changes: Sequence[LinkChange], scope: UndoScope) -> bool:
             continue
         if "deleted_at" in change.fields:
             is_used = False
-        elif change.fields.keys() != {"enabled"} and not change.changed_by.startswith(_UNDO_PREFIX):
+        elif change.fields.keys() != {"enabled"} and not change.changed_by.startswith(UNDO_NAME_PREFIX):
             is_used = True
     return is_used
 
@@ -175,7 +175,7 @@ def _has_url_of_third_party(history: LinkHistory, url_edits: Sequence[Sequence[_
     for edits in url_edits:
         final = _last_by_others(_without_reverted(edits, scope, is_url=True), scope.author)
         names += [final.by] if final.new != edits[0].old else []
-    return any(name != scope.admin.name and not name.startswith(_UNDO_PREFIX) for name in names)
+    return any(name != scope.admin.name and not name.startswith(UNDO_NAME_PREFIX) for name in names)
 
 
 def _last_by_others(edits: Sequence[_Edit], author: str) -> _Edit:
@@ -208,7 +208,7 @@ def _without_reverted(edits: Sequence[_Edit], scope: UndoScope, *, is_url: bool)
     for edit in edits:
         start, is_same_principal = starts[-1], edit.by == kept[-1].by
         is_other = edit.by not in (scope.author, scope.admin.name)
-        if is_other and edit.by.startswith(_UNDO_PREFIX):
+        if is_other and edit.by.startswith(UNDO_NAME_PREFIX):
             restored = next((place for place in range(start, len(kept)) if kept[place].new == edit.new), None)
             if restored is None:  # it has also reverted earlier edits
                 kept, starts = [edit], [0]
@@ -281,7 +281,7 @@ class BulkUndo:
 
         An earlier value may be refused, such as a blocked domain. If it is a URL, the link is disabled instead.
         """
-        admin = replace(scope.admin, name=_UNDO_PREFIX + scope.admin.name)
+        admin = replace(scope.admin, name=UNDO_NAME_PREFIX + scope.admin.name)
         not_disabled = await self._disable_new(admin, [plan for plan in step.plans if plan.is_new], own_hosts)
         outcomes = [await self._undo_link(scope, admin, plan, own_hosts) for plan in step.plans if not plan.is_new]
         return [*not_disabled, *filter(None, outcomes)]

@@ -21,6 +21,8 @@ ALL_TIME = "all"
 MAX_LINKS_FOR_GRAPH = 10
 """Larger tags have only totals for ALL_TIME, because a graph needs about a hundred records for each link."""
 
+YESTERDAY = Message("Yesterday")
+
 PERIODS = {
     "today": Message("Today"),
     "week": Message("This week"),
@@ -48,7 +50,7 @@ def calendar_periods(oldest: date, today: date) -> Mapping[str, tuple[date, date
     """
     monday, first_of_month = today - today.weekday() * _DAY, today.replace(day=1)
     periods = {
-        Message("Yesterday"): (today - _DAY, today - _DAY),
+        YESTERDAY: (today - _DAY, today - _DAY),
         Message("Last week"): (monday - 7 * _DAY, monday - _DAY),
         Message("This month"): (first_of_month, today),
         Message("Last month"): ((first_of_month - _DAY).replace(day=1), first_of_month - _DAY),

@@ -2,23 +2,24 @@
 
 import re
 import unicodedata
-import zlib
 from collections.abc import Collection, Mapping, Sequence
 from urllib.parse import unquote
 
+from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
 from urlshortener.analytics.locations import UNKNOWN
 from urlshortener.analytics.sources import DIRECT, QR_CODE
 from urlshortener.analytics.user_agents import OTHER
+from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
 from urlshortener.messages import Message
 from urlshortener.principal import Role
-from urlshortener.web.translation import country_name
+from urlshortener.web.translation import country_name, translate
 
 _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8
 _CAMPAIGN_QUERY = re.compile("utm_[a-z]+=[^&#]+(?:&utm_[a-z]+=[^&#]+)*")
 _USUAL_PREFIX = re.compile(r"^https://(?:www\.(?=[\w-]+\.\w))?")  # `www.com` keeps its first part
 _JAPANESE_PUNCTUATION = frozenset("・、。「」")
 _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
-_TAG_COLORS = 6  # see `data-color` in style.css
+_TAG_COLORS = 6  # see `data-color` in style.css and script.js
 
 ROLE_NAMES: Mapping[str, Message] = {
     Role.VIEWER: Message("Viewer"),
@@ -63,9 +64,20 @@ def country_flag(code: str) -> str:
     return "".join(unicodedata.lookup(f"REGIONAL INDICATOR SYMBOL LETTER {letter}") for letter in code)
 
 
+def author_name(name: str) -> str:
+    """Return the name of a person or an API key in the reader's language. The history stores it in English."""
+    if name.startswith(UNDO_NAME_PREFIX):
+        # Translators: the name of a person whose changes were made by "Undo several actions"
+        return translate(Message("%(name)s (undo)", name=author_name(name.removeprefix(UNDO_NAME_PREFIX))))
+    if name.startswith(KEY_NAME_PREFIX):
+        # Translators: an API key, as the subject of a sentence such as "key Newsletter created the link"
+        return translate(Message("key %(name)s", name=name.removeprefix(KEY_NAME_PREFIX)))
+    return name
+
+
 def tag_color(tag: str) -> int:
-    """Return the number of a tag's colour. It is the same on every page and in every process."""
-    return zlib.crc32(tag.encode()) % _TAG_COLORS
+    """Return the number of a tag's colour. script.js computes the same number."""
+    return sum(tag.encode()) % _TAG_COLORS
 
 
 def readable_url(url: str) -> str:

@@ -56,6 +56,12 @@ NEW_LINK_FIELDS = (
 EMPTY_FORM = {"campaign_tag": "on"}
 
 
+def with_typed_tag(form: Mapping[str, str]) -> dict[str, str]:
+    """Append the field `typed_tag` to `tags`. With scripts, it has the text that has not been confirmed with Enter."""
+    typed = form.get("typed_tag")
+    return {**form, "tags": ", ".join(split_tags(f"{form.get('tags', '')},{typed}"))} if typed else dict(form)
+
+
 def read_new_link(form: Mapping[str, str]) -> NewLink:
     """Return the link that a form describes. Raises InvalidRequest."""
     return NewLink(

@@ -30,6 +30,7 @@ from urlshortener.web.dashboard.link_form import (
     error_messages,
     read_changes,
     settings_form,
+    with_typed_tag,
 )
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.qr_codes import read_style
@@ -93,7 +94,7 @@ class LinkPages:
 
     async def update(self, request: Request, principal: Principal) -> Response:
         """Change the settings of a link, or only enable, disable or delete it."""
-        form = await read_form(request)
+        form = with_typed_tag(await read_form(request))
         if "delete" in form:
             await self._links.delete(principal, request.path_params["code"])
             return redirect(f"{HOME}?{urlencode({'deleted': request.path_params['code']})}")

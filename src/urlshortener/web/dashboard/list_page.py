@@ -33,6 +33,7 @@ from urlshortener.web.dashboard.link_form import (
     similar_link_form,
     suggest_code,
     target_of,
+    with_typed_tag,
 )
 from urlshortener.web.dashboard.list_view import PERIODS as LIST_PERIODS
 from urlshortener.web.dashboard.list_view import SORTS, STATES, ListView, common_tags
@@ -99,7 +100,7 @@ class ListPages:
         If the form has the field `fill`, create no link, but replace the form's campaign parameters with its value.
         If it has the field `replaces`, copy the settings of the link with this code.
         """
-        form = await read_form(request)
+        form = with_typed_tag(await read_form(request))
         if "suggested_code" in form:  # the button beside an invalid code
             form = form | {"code": form["suggested_code"]}
         if "fill" in form:

@@ -44,7 +44,7 @@ STATES = {
     DISABLED: Message("Disabled"),
     DELETED: Message("Deleted"),
 }
-PERIODS = {"": Message("Clicks: 30 days"), "7d": Message("Clicks: 7 days")}
+PERIODS = {"": Message("30 days"), "7d": Message("7 days")}
 SORTS = {
     CREATED: Message("Newest first"),
     CHANGED: Message("Last changed"),

@@ -28,10 +28,11 @@ from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page
 from urlshortener.web.dashboard import ACTIVITY, HOME, IMPORT_RESULT, QR_CODES, TAGS, UNDO
-from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, calendar_periods, format_start_of_day
+from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, YESTERDAY, calendar_periods, format_start_of_day
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
     ROLE_NAMES,
+    author_name,
     country_flag,
     readable_url,
     short_target,
@@ -243,6 +244,7 @@ _TEMPLATES.globals |= {
     "key_name_prefix": KEY_NAME_PREFIX,
     "undo_url": undo_url,
     "count_links": count_links,
+    "yesterday_label": YESTERDAY,
     "calendar_periods": calendar_periods,
     "format_start_of_day": format_start_of_day,
     "readable_url": readable_url,
@@ -259,3 +261,4 @@ _TEMPLATES.globals |= {
     "country_flag": country_flag,
     "value_name": value_name,
 }
+_TEMPLATES.filters["author"] = author_name

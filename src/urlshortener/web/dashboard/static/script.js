@@ -60,6 +60,7 @@ function prepare(root) {
     link.ariaCurrent = link.pathname === location.pathname ? "page" : isParent ? "true" : null;
   }
   addRowMenus();
+  prepareTagField();
   rememberList();
   showSelection();
   showShortcuts();
@@ -400,7 +401,75 @@ document.addEventListener("htmx:afterSettle", (event) => {
   if (event.target.id === "links") announce(document.querySelector("#total, #links .empty p")?.textContent ?? "");
 });
 
-// Clicks
+// ---- tag fields
+
+// The tags move to a hidden field, and each gets a button that removes it. The visible field is for the next tag.
+// The service adds its text too, so a tag is saved even without Enter.
+const COMMA = /[,、､，]/;
+const splitTags = (text) => text.split(COMMA).map((tag) => tag.trim().toLowerCase().replace(/\s+/g, " ")).filter(Boolean);
+const tagField = () => document.getElementById("tags");
+const chosenTags = () => splitTags(tagField().nextElementSibling.value);
+const setTags = (tags) => setAndFireInput(tagField().nextElementSibling, { value: [...new Set(tags)].join(", ") });
+
+function prepareTagField() {
+  const field = tagField();
+  if (field?.name !== "tags") return;
+  field.after(Object.assign(document.createElement("input"), { name: "tags", hidden: true, value: field.value }));
+  Object.assign(field, { name: "typed_tag", value: "", placeholder: texts().addTag });
+  showTags();
+}
+
+function showTags() {
+  for (const button of document.querySelectorAll(".tag-field .tag")) button.remove();
+  for (const tag of chosenTags()) {
+    const button = Object.assign(document.createElement("button"), { type: "button", className: "tag", textContent: tag });
+    button.ariaLabel = texts().removeTag.replace("{}", () => tag);
+    button.dataset.color = new TextEncoder().encode(tag).reduce((sum, byte) => sum + byte, 0) % 6; // as in labels.py
+    tagField().before(button);
+  }
+}
+
+// Add the tags in `text`, and leave `rest` in the field.
+function addTags(text, rest = "") {
+  setTags([...chosenTags(), ...splitTags(text)]);
+  setAndFireInput(tagField(), { value: rest.trimStart() });
+  announce(chosenTags().join(", "));
+}
+
+for (const name of ["input", "compositionend"]) {
+  document.addEventListener(name, ({ inputType, isComposing, isTrusted, target, type }) => {
+    if (target.matches(".tag-field [hidden]")) showTags();
+    if (target.name !== "typed_tag" || isComposing) return;
+    const parts = target.value.split(COMMA);
+    const isSuggestion = isTrusted && type === "input" && [undefined, "insertReplacementText"].includes(inputType);
+    if (isSuggestion) addTags(target.value);
+    else if (parts.length > 1) addTags(parts.slice(0, -1).join(), parts.at(-1));
+  });
+}
+
+// Enter adds a tag. In the empty field, it submits the form, and Backspace makes the last tag editable again.
+document.addEventListener("keydown", (event) => {
+  const { isComposing, key, keyCode, repeat, target } = event;
+  if (target.name !== "typed_tag" || isComposing || keyCode === 229) return; // Safari ends a composition before its Enter
+  const tags = chosenTags();
+  if (key === "Enter" && target.value.trim()) addTags(target.value);
+  else if (key === "Backspace" && !target.value && tags.length && !repeat) {
+    setAndFireInput(target, { value: tags.pop() });
+    setTags(tags);
+  } else return;
+  event.preventDefault();
+}, true);
+
+document.addEventListener("click", ({ target }) => {
+  if (!target.matches(".tag-field, .tag-field .tag")) return;
+  if (target.matches(".tag")) setTags(chosenTags().filter((tag) => tag !== target.textContent));
+  tagField().focus();
+});
+
+// Otherwise, a double click would move the focus to the next tag, and typing a space would remove it.
+document.addEventListener("mousedown", (event) => { if (event.target.matches(".tag-field .tag")) event.preventDefault(); });
+
+// ---- clicks
 
 const clicks = () => document.getElementById("clicks");
 const isUpdating = () => !document.hidden && document.getElementById("updating").checked;

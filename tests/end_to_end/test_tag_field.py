@@ -1,0 +1,105 @@
+"""The field for the tags of a link, in a real browser."""
+
+import httpx
+from playwright.sync_api import Browser, Locator, Page, expect
+
+from tests.end_to_end.client import create_link
+from tests.end_to_end.systems import WITH_KEY, System
+from tests.end_to_end.test_dashboard import new_page, pages_of, sign_in
+from tests.end_to_end.test_slow_responses import hold_next, release
+
+
+def open_settings(page: Page, system: System, code: str) -> Locator:
+    """Return the field."""
+    sign_in(page, system)
+    page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
+    return page.get_by_label("Tags", exact=True)
+
+
+def tag_buttons(page: Page) -> Locator:
+    return page.get_by_role("button", name="Remove the tag")
+
+
+def save(page: Page) -> None:
+    page.get_by_role("button", name="Save").click()
+    expect(page.get_by_text("Saved.")).to_be_visible()
+
+
+def saved_tags(system: System, code: str) -> list[str]:
+    return list(httpx.get(f"{system.shortener}/api/v1/urls/{code}", headers=WITH_KEY).json()["tags"])
+
+
+def test_tags_are_added_with_enter_or_a_comma_and_removed_with_a_click(chromium: Browser, system: System) -> None:
+    code = create_link(system, tags=["first", "second", "third"])
+    with new_page(chromium) as page:
+        field = open_settings(page, system, code)
+        tag_buttons(page).first.dblclick()
+        page.keyboard.type("Spring  Sale\nthird, 春、<b>\n")
+        expect(tag_buttons(page)).to_have_text(["second", "third", "spring sale", "春", "<b>"])
+        expect(field).to_have_value("")
+        assert saved_tags(system, code) == ["first", "second", "third"]
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("Saved.")).to_be_visible()
+        assert saved_tags(system, code) == ["<b>", "second", "spring sale", "third", "春"]
+
+
+def test_backspace_makes_the_last_tag_editable_and_it_is_saved_without_enter(chromium: Browser, system: System) -> None:
+    code = create_link(system, tags=["flyer", "poster"])
+    with new_page(chromium) as page:
+        open_settings(page, system, code).press("Backspace")
+        page.keyboard.type("s")
+        save(page)
+        assert saved_tags(system, code) == ["flyer", "posters"]
+
+
+def test_a_tag_has_the_same_colour_in_the_field_and_in_the_heading(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_settings(page, system, create_link(system, tags=["a", "b", "größe", "春のセール", "🎉"]))
+        colours = "tags => tags.map(tag => tag.dataset.color)"
+        in_heading = page.locator(".link-header .tag").evaluate_all(colours)
+        assert len(set(in_heading)) > 1
+        assert tag_buttons(page).evaluate_all(colours) == in_heading
+
+
+def test_tags_are_kept_after_an_error(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_text("Title, tags, expiry").click()
+        page.get_by_label("Tags", exact=True).fill("confirmed, typed")
+        page.get_by_role("button", name="Shorten").last.click()
+        expect(page.get_by_label("Shorten a link")).to_have_attribute("aria-invalid", "true")
+        expect(tag_buttons(page)).to_have_text(["confirmed", "typed"])
+
+
+def test_tags_can_be_typed_while_the_settings_are_saved(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        field, held = open_settings(page, system, code), hold_next(page, f"/ui/links/{code}")
+        field.fill("one, two")
+        page.get_by_role("button", name="Save").click()
+        field.press_sequentially("\nthree\nfo")
+        release(page, held)
+        expect(page.locator(".link-header .tag")).to_have_text(["one", "two"])
+        expect(field).to_be_focused()
+        page.keyboard.type("ur\n")
+        expect(tag_buttons(page)).to_have_text(["one", "two", "three", "four"])
+
+
+def test_leaving_the_settings_after_removing_a_tag_needs_confirmation(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_settings(page, system, create_link(system, tags=["flyer"]))
+        tag_buttons(page).click()
+        page.on("dialog", lambda dialog: dialog.dismiss())
+        with page.expect_event("dialog") as question:
+            page.get_by_role("link", name="History").click()
+        assert "not saved" in question.value.message
+
+
+def test_without_scripts_tags_are_separated_by_commas(chromium: Browser, system: System) -> None:
+    code = create_link(system, tags=["flyer", "poster"])
+    with new_page(chromium, java_script_enabled=False) as page:
+        field = open_settings(page, system, code)
+        expect(field).to_have_value("flyer, poster")
+        field.fill("poster, sale")
+        save(page)
+        assert saved_tags(system, code) == ["poster", "sale"]
