@@ -339,14 +339,16 @@ def test_a_column_heading_sorts_the_list_and_keeps_the_search(chromium: Browser,
     code = create_link(system)
     with new_page(chromium) as page:
         sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui?q={code}")
         heading = page.get_by_role("link", name="Sort by: Total clicks")
+        page.get_by_label("Search").fill(code)
         heading.click()
         expect(page).to_have_url(f"{pages_of(system)}/ui?q={code}&sort=clicks")
         expect(heading).to_have_attribute("aria-current", "true")
         expect(heading).to_be_focused()
+        page.get_by_label("Search").clear()
         heading.click()
-        expect(page).to_have_url(f"{pages_of(system)}/ui?q={code}")
+        expect(page).to_have_url(f"{pages_of(system)}/ui")
+        expect(heading).to_be_focused()
 
 
 def test_the_list_is_filtered_by_a_typed_tag(chromium: Browser, system: System) -> None:

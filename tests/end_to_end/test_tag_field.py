@@ -61,6 +61,22 @@ def test_a_tag_has_the_same_colour_in_the_field_and_in_the_heading(chromium: Bro
         assert tag_buttons(page).evaluate_all(colours) == in_heading
 
 
+def test_the_tag_of_the_campaign_is_shown_and_can_be_removed(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        for summary in ("Title, tags, expiry", "Campaign (UTM)"):
+            page.get_by_text(summary).click()
+        page.get_by_label("Campaign source").fill("Poster")
+        page.get_by_label("Campaign name").fill("Spring, Sale")
+        page.get_by_label("Also tag the link with the source").check()
+        expect(tag_buttons(page)).to_have_text(["spring sale", "poster"])
+        tag_buttons(page).first.click()
+        page.get_by_label("Shorten a link").fill("example.com")
+        page.keyboard.press("Enter")
+        code = page.get_by_label("New link").locator(".unbroken").inner_text()
+        assert saved_tags(system, code) == ["poster"]
+
+
 def test_tags_are_kept_after_an_error(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
@@ -93,6 +109,53 @@ def test_leaving_the_settings_after_removing_a_tag_needs_confirmation(chromium: 
         with page.expect_event("dialog") as question:
             page.get_by_role("link", name="History").click()
         assert "not saved" in question.value.message
+
+
+def test_after_going_back_the_visible_tags_are_saved(chromium: Browser, system: System) -> None:
+    code = create_link(system, tags=["flyer", "poster"])
+    with new_page(chromium) as page:
+        open_settings(page, system, code)
+        tag_buttons(page).first.click()
+        page.on("dialog", lambda dialog: dialog.accept())
+        page.goto(f"{pages_of(system)}/ui/tags")
+        page.go_back()
+        expect(tag_buttons(page)).to_have_text(["flyer", "poster"])
+        page.get_by_label("Title").fill("Another title")
+        save(page)
+        assert saved_tags(system, code) == ["flyer", "poster"]
+
+
+def test_each_pasted_cell_becomes_a_tag(chromium: Browser, system: System) -> None:
+    with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
+        field = open_settings(page, system, create_link(system))
+        page.evaluate("text => navigator.clipboard.writeText(text)", "one\ttwo\r\nthree words here\r\n")
+        field.press("Control+v")
+        expect(tag_buttons(page)).to_have_text(["one", "two", "three words here"])
+
+
+def test_a_comma_in_the_middle_of_the_text_keeps_the_caret(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        field = open_settings(page, system, create_link(system))
+        field.fill("oneo")
+        field.press("ArrowLeft")
+        page.keyboard.type(",tw")
+        expect(tag_buttons(page)).to_have_text(["one"])
+        expect(field).to_have_value("two")
+
+
+def test_suggestions_do_not_interrupt_japanese_input(chromium: Browser, system: System) -> None:
+    create_link(system, tags=["suggested"])
+    with new_page(chromium) as page:
+        field, held = open_settings(page, system, create_link(system)), hold_next(page, "/ui/tags?names")
+        field.focus()
+        input_method = page.context.new_cdp_session(page)
+        input_method.send("Input.imeSetComposition", {"text": "はる", "selectionStart": 2, "selectionEnd": 2})
+        with page.expect_event("requestfinished"):
+            release(page, held)
+        page.evaluate("async () => { await fetch('/ui/tags?names'); }")  # meanwhile, the script gets the first response
+        input_method.send("Input.insertText", {"text": "春"})
+        expect(page.locator("#listed-tags option", has_text="suggested")).to_have_count(1)
+        expect(field).to_have_value("春")
 
 
 def test_without_scripts_tags_are_separated_by_commas(chromium: Browser, system: System) -> None:

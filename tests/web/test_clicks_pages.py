@@ -575,3 +575,8 @@ async def test_the_order_of_the_tags_is_in_the_url(campaign: httpx.AsyncClient, 
     assert "sort=clicks" in follow(by_clicks, "7 days")
     by_name = await campaign.get(follow(by_clicks, "Tag"))
     assert re.findall('<th scope="row"><a [^>]*>([^<]+)', by_name.text) == ["pets", "spring sale"]
+
+
+async def test_a_tag_without_clicks_lists_its_links(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, url="https://example.com/", code="poster", tags="new")
+    assert "Most clicked links /poster example.com" in text_of(await browser.get("/ui/tags/new"))

@@ -435,3 +435,23 @@ async def test_the_list_repeats_no_campaign_value_except_the_source(browser: htt
         browser, "https://example.com/sale?utm_source=a&utm_medium=b&utm_term=c&utm_campaign=sale", tags="a, c"
     )
     assert "<span>example.com/sale</span> <span>a, b</span>" in (await browser.get("/ui")).text
+
+
+@pytest.mark.parametrize(
+    ("query", "shown"),
+    [
+        ("state=disabled", "Disabled"),
+        ("since=2026-11-01", "Created on or after: Nov 1, 2026"),
+        ("until=2020-11-01", "Created on or before: Nov 1, 2020"),
+    ],
+)
+async def test_each_filter_is_shown_with_a_link_that_removes_it(
+    browser: httpx.AsyncClient, query: str, shown: str
+) -> None:
+    page = await browser.get(f"/ui?q=cat&{query}")
+    assert f'href="/ui?q=cat" aria-label="Remove the filter {shown}"' in page.text
+
+
+async def test_the_tag_of_the_filter_comes_first_in_a_row(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, url="https://example.com/", tags="a, b, c, z")
+    assert "z a b and 1 more" in text_of(await browser.get("/ui?tag=z"))

@@ -118,6 +118,7 @@ class PeoplePages:
             invited=invited,
             saved=saved,
             removed=removed,
+            is_invited_again=bool(invited_again),
             has_old_password=any(person.has_password for person in people if person.email == invited_again),
             people=people,
             roles=ROLE_DESCRIPTIONS,

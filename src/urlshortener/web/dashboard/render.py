@@ -261,4 +261,4 @@ _TEMPLATES.globals |= {
     "country_flag": country_flag,
     "value_name": value_name,
 }
-_TEMPLATES.filters["author"] = author_name
+_TEMPLATES.filters["author_name"] = author_name

@@ -376,7 +376,7 @@ document.addEventListener("htmx:afterSettle", (event) => {
   if (!event.detail.boosted || fieldInUse) return; // outside the field, the next keys would be shortcuts
   const saved = document.getElementById("saved");
   // After Enter in a field, the result may be outside the window.
-  (saved ?? document.querySelector(".settings .error"))?.scrollIntoView({ block: "nearest" });
+  (saved ?? document.querySelector(".settings .field:has(.error), .settings .error"))?.scrollIntoView({ block: "nearest" });
   // A screen reader notices that htmx has replaced the page only if the focus moves.
   // With `autofocus`, it would move too early, and Orca would continue to read somewhere else.
   const first = document.querySelector("[data-read-first]");
@@ -409,19 +409,38 @@ const COMMA = /[,、､，]/;
 const splitTags = (text) => text.split(COMMA).map((tag) => tag.trim().toLowerCase().replace(/\s+/g, " ")).filter(Boolean);
 const tagField = () => document.getElementById("tags");
 const chosenTags = () => splitTags(tagField().nextElementSibling.value);
-const setTags = (tags) => setAndFireInput(tagField().nextElementSibling, { value: [...new Set(tags)].join(", ") });
+
+function setTags(tags) {
+  const value = [...new Set(tags)].join(", ");
+  setAndFireInput(tagField().nextElementSibling, { value });
+  announce(`${tagField().labels[0].textContent}: ${value || 0}`);
+}
+
+// Returns the tags that the service will add for the campaign, each with its checkbox. See link_form.py.
+function campaignTags() {
+  const { elements } = tagField().form;
+  const boxes = [...tagField().form.querySelectorAll("[name$=_tag]:checked")];
+  const tagOf = (box) => splitTags(elements[`utm_${box.name.replace("_tag", "")}`].value).join(" ").slice(0, 64).trim();
+  return boxes.map((box) => [tagOf(box), box]).filter(([tag]) => tag);
+}
+
+function removeTag(name) {
+  for (const [tag, box] of campaignTags()) if (tag === name) setAndFireInput(box, { checked: false });
+  setTags(chosenTags().filter((tag) => tag !== name));
+}
 
 function prepareTagField() {
   const field = tagField();
   if (field?.name !== "tags") return;
-  field.after(Object.assign(document.createElement("input"), { name: "tags", hidden: true, value: field.value }));
+  // With autocomplete, Back would restore an earlier value that the buttons do not show.
+  field.after(Object.assign(document.createElement("input"), { name: "tags", hidden: true, autocomplete: "off", value: field.value }));
   Object.assign(field, { name: "typed_tag", value: "", placeholder: texts().addTag });
   showTags();
 }
 
 function showTags() {
   for (const button of document.querySelectorAll(".tag-field .tag")) button.remove();
-  for (const tag of chosenTags()) {
+  for (const tag of new Set([...chosenTags(), ...campaignTags().map(([tag]) => tag)])) {
     const button = Object.assign(document.createElement("button"), { type: "button", className: "tag", textContent: tag });
     button.ariaLabel = texts().removeTag.replace("{}", () => tag);
     button.dataset.color = new TextEncoder().encode(tag).reduce((sum, byte) => sum + byte, 0) % 6; // as in labels.py
@@ -431,14 +450,15 @@ function showTags() {
 
 // Add the tags in `text`, and leave `rest` in the field.
 function addTags(text, rest = "") {
+  const afterCaret = tagField().value.length - tagField().selectionEnd;
   setTags([...chosenTags(), ...splitTags(text)]);
   setAndFireInput(tagField(), { value: rest.trimStart() });
-  announce(chosenTags().join(", "));
+  tagField().selectionEnd = Math.max(0, tagField().value.length - afterCaret);
 }
 
 for (const name of ["input", "compositionend"]) {
   document.addEventListener(name, ({ inputType, isComposing, isTrusted, target, type }) => {
-    if (target.matches(".tag-field [hidden]")) showTags();
+    if (target.matches(".tag-field [hidden], .campaign input")) showTags();
     if (target.name !== "typed_tag" || isComposing) return;
     const parts = target.value.split(COMMA);
     const isSuggestion = isTrusted && type === "input" && [undefined, "insertReplacementText"].includes(inputType);
@@ -446,6 +466,14 @@ for (const name of ["input", "compositionend"]) {
     else if (parts.length > 1) addTags(parts.slice(0, -1).join(), parts.at(-1));
   });
 }
+
+// Cells from a spreadsheet become one tag each. The browser would join them with spaces.
+document.addEventListener("paste", (event) => {
+  const cells = event.target.name === "typed_tag" ? event.clipboardData.getData("text").split(/[\t\n]/) : [];
+  if (cells.length < 2) return;
+  event.preventDefault();
+  addTags(cells.join(), event.target.value);
+});
 
 // Enter adds a tag. In the empty field, it submits the form, and Backspace makes the last tag editable again.
 document.addEventListener("keydown", (event) => {
@@ -462,7 +490,7 @@ document.addEventListener("keydown", (event) => {
 
 document.addEventListener("click", ({ target }) => {
   if (!target.matches(".tag-field, .tag-field .tag")) return;
-  if (target.matches(".tag")) setTags(chosenTags().filter((tag) => tag !== target.textContent));
+  if (target.matches(".tag")) removeTag(target.textContent);
   tagField().focus();
 });
 
@@ -589,6 +617,11 @@ document.addEventListener("htmx:afterSwap", ({ detail }) => {
   if (detail.requestConfig?.elt.id === "row-menu") document.querySelector(".reselect")?.remove(); // nothing was selected
 });
 
+let composition; // resolves when an input method, such as the Japanese one, has finished its text
+document.addEventListener("compositionstart", () => {
+  composition = new Promise((resolve) => document.addEventListener("compositionend", () => setTimeout(resolve), { once: true }));
+});
+
 // The page contains only the tags of its own links. Load the others when somebody is about to use a tag field.
 async function suggestMoreTags({ target: { list } }) {
   if (list?.id !== "listed-tags" || "requested" in list.dataset) return;
@@ -596,6 +629,7 @@ async function suggestMoreTags({ target: { list } }) {
   try {
     const more = await (await fetch("/ui/tags?names")).json();
     const names = new Set([...[...list.options].map((option) => option.value), ...more]);
+    await composition; // changing the list earlier would make Chromium insert the unconverted text
     list.replaceChildren(...[...names].sort().map((name) => new Option(name)));
   } catch { // any tag can still be typed
     delete list.dataset.requested;
@@ -603,6 +637,15 @@ async function suggestMoreTags({ target: { list } }) {
 }
 
 for (const name of ["focusin", "pointerover"]) document.addEventListener(name, suggestMoreTags);
+
+// A column heading sends the search form, so that text that was just typed there is kept.
+document.addEventListener("click", (event) => {
+  const { sort } = event.target.dataset;
+  if (!sort || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  setAndFireInput(document.getElementById("sort"), { value: sort });
+  document.querySelector(SEARCH_FORM).requestSubmit();
+});
 
 // The filter looks like a menu, but Firefox would open it only on the second click.
 document.addEventListener("click", ({ target }) => { if (target.id === "tag-filter") target.showPicker?.(); });
