@@ -92,7 +92,6 @@ _ORDERS_AND_TOTALS = {
 }
 _SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
     "a search that matches 1 link in 4, all without clicks, most clicks": "/ui?q=unused&sort=clicks",
-    "a tag of 60,000 old links, last changed": "/ui?tag=imported&sort=changed",
 }
 _SEARCHES = 400
 
@@ -240,6 +239,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "most clicks": "/ui?sort=clicks",
         "a tag of 1 link in 8, most clicks": "/ui?tag=shop&sort=clicks",
         "a tag of 1 link in 4, all without clicks, most clicks": "/ui?tag=unused&sort=clicks",
+        "a tag of 60,000 old links, last changed": "/ui?tag=imported&sort=changed",
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
         "settings of a link": f"/ui/links/{traffic.code_of(count)}?tab=settings",
         "clicks of a tag": f"/ui/tags/{_TAG}",

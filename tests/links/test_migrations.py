@@ -20,7 +20,7 @@ from urlshortener.database.postgresql_connect import Servers
 from urlshortener.database.schema import link_clicks, links, metadata
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links.link import Link
-from urlshortener.links.selection import LinkFilter
+from urlshortener.links.selection import CHANGED, LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.links.tags import TagSummary
 
@@ -171,6 +171,20 @@ async def test_the_index_of_tags_is_rebuilt_after_an_older_dump_was_restored(emp
     assert await empty_database.do(lambda connection: connection.scalar(sa.text("TABLE links_search_tags"))) is None
 
 
+async def test_the_order_of_changes_is_rebuilt_after_an_older_dump_was_restored(request: pytest.FixtureRequest) -> None:
+    server = request.getfixturevalue("postgresql")
+    source, target = request.getfixturevalue("database"), await migrated_copy(server, request)
+    for name, tag in ((source, "restored"), (target, "stale")):
+        database = postgresql.PostgresqlDatabase(servers(name, server))
+        async with opened(SqlLinkRepository(database)) as store:
+            if name == source:
+                await database.long_transaction(lambda connection: connection.run_sync(migrations.upgrade_to, "0034"))
+            await store.add_many([draft(tags=(tag,))])
+    server.dump_and_restore(source, target, "--clean", "--if-exists")
+    assert await postgresql.migrate(servers(target, server)) == MigrationOutcome("0034", NEWEST)
+    assert server.run_sql("SELECT tag FROM link_tags_by_change", database=target) == "restored"
+
+
 @pytest.mark.parametrize("options", [["--clean", "--if-exists"], ["--data-only", "--table=links"]], ids=["all", "rows"])
 async def test_links_are_found_after_a_dump_was_restored(request: pytest.FixtureRequest, options: list[str]) -> None:
     """pg_restore empties the search path, so functions must not rely on it."""
@@ -181,7 +195,8 @@ async def test_links_are_found_after_a_dump_was_restored(request: pytest.Fixture
     server.dump_and_restore(source, target, *options)
     async with opened(SqlLinkRepository(postgresql.PostgresqlDatabase(servers(target, server)))) as store:
         assert await store.find_codes(LinkFilter("ÖßE", created_after=NOW), 5) == ["cat"]
-    assert server.run_sql("SELECT tag FROM links_search_tags", database=target) == "pet"
+    for table in ("links_search_tags", "link_tags_by_change"):
+        assert server.run_sql(f"SELECT tag FROM {table}", database=target) == "pet"
 
 
 async def test_a_link_with_an_empty_expired_url_is_repaired(empty_database: EmptyDatabase) -> None:
@@ -227,6 +242,20 @@ async def test_existing_links_and_clicks_are_added_up_by_tag(empty_database: Emp
     await empty_database.migrate()
     async with opened(SqlLinkRepository(empty_database.connect())) as store:
         assert await store.tag_summaries("", 10) == [TagSummary("a", 2, 7), TagSummary("b", 1, 0)]
+
+
+async def test_existing_links_of_a_tag_are_sorted_by_their_last_change(empty_database: EmptyDatabase) -> None:
+    async def create(connection: AsyncConnection) -> None:
+        await connection.run_sync(migrations.upgrade_to, "0034")
+        for code, age, deleted_at in (("cat", 2, None), ("dog", 1, None), ("eel", 3, None), ("fox", 0, NOW)):
+            values = {"id": draft().id, "code": code, "target": "https://example.com/", "tags": ("a", "b")}
+            times = {"created_at": later(-9), "updated_at": later(-age), "touched_at": NOW, "deleted_at": deleted_at}
+            await connection.execute(sa.insert(links).values(**values, **times))
+
+    await empty_database.do(create)
+    await empty_database.migrate()
+    async with opened(SqlLinkRepository(empty_database.connect())) as store:
+        assert await store.find_codes(LinkFilter(tag="b", space=""), 5, CHANGED) == ["dog", "cat", "eel"]
 
 
 async def test_a_migration_fails_if_the_database_is_unreachable() -> None:

@@ -19,7 +19,7 @@ from urlshortener.database.postgresql import PostgresqlDatabase
 from urlshortener.database.schema import idempotency_keys, link_clicks, links
 from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.links.link import Change
-from urlshortener.links.selection import CLICKS, LAST_CLICK, LinkFilter, PageCursor
+from urlshortener.links.selection import CHANGED, CLICKS, LAST_CLICK, LinkFilter, PageCursor
 from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.principal import FIRST_SPACE
 
@@ -270,6 +270,18 @@ async def test_the_links_of_a_tag_are_read_in_the_order_of_their_clicks(database
         plan = await database.plan()
         assert page.links[0].code == "code2999"
         assert index in plan and not re.search("Sort|TEMP B-TREE|Seq Scan", plan), plan
+
+
+async def test_the_links_of_a_tag_are_read_in_the_order_of_their_last_change(database: RecordingDatabase) -> None:
+    tag_links = sa.update(links).where(links.c.id < UUID(int=3_000)).values(tags=["old"])
+    await database.long_transaction(lambda connection: connection.execute(tag_links))
+    await database.long_transaction(_analysing_postgresql)
+    after = None
+    for first in ("code2999", "code2988"):
+        page = await SqlLinkRepository(database).page(10, after, replace(_FIRST_SPACE, tag="old"), CHANGED)
+        plan, after = await database.plan(), page.next
+        assert page.links[0].code == first
+        assert "link_tags_by_change" in plan and not re.search("Sort|TEMP B-TREE|Seq Scan|SCAN", plan), plan
 
 
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)

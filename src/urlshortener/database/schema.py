@@ -341,6 +341,16 @@ link_tags = Table(
     Column("last_click_at", UtcTime(), nullable=False),  # 1970-01-01 for a link that was never followed
 )
 
+# The same links and tags in the order of their last change. Triggers fill it from `links` (migration 0035).
+link_tags_by_change = Table(
+    "link_tags_by_change",
+    MetaData(),
+    Column("tag", Bytewise, primary_key=True),
+    Column("space", Bytewise, primary_key=True),
+    Column("updated_at", UtcTime(), primary_key=True),
+    Column("id", Uuid(), primary_key=True),
+)
+
 # The clicks of past days on the links with a tag, for the first space (analytics/tag_sums.py).
 tag_sums = Table(
     "tag_sums",

@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from sqlalchemy import ColumnElement, FromClause, Select, exists, func, literal, select, tuple_
+from sqlalchemy import Column, ColumnElement, FromClause, Select, exists, func, literal, select, tuple_
 
-from urlshortener.database.schema import UtcTime, link_clicks, link_tags, links
+from urlshortener.database.schema import UtcTime, link_clicks, link_tags, link_tags_by_change, links
 from urlshortener.links.selection import CHANGED, CLICKS, CREATED, DELETED, LAST_CLICK, PageCursor
 from urlshortener.links.sql_selection import IS_NOT_DELETED, Conditions, FilterConditions
 
@@ -24,7 +24,8 @@ _ORDERS: dict[str, tuple[ColumnElement[Any], ColumnElement[Any]]] = {
     CLICKS: (link_clicks.c.clicks, link_clicks.c.code),
     LAST_CLICK: (link_clicks.c.last_click_at, link_clicks.c.code),
 }
-_ORDERS_OF_TAGS: dict[str, tuple[ColumnElement[Any], ColumnElement[Any]]] = {
+_ORDERS_OF_TAGS: dict[str, tuple[Column[Any], Column[Any]]] = {
+    CHANGED: (link_tags_by_change.c.updated_at, link_tags_by_change.c.id),
     CLICKS: (link_tags.c.clicks, link_tags.c.code),
     LAST_CLICK: (link_tags.c.last_click_at, link_tags.c.code),
 }
@@ -48,7 +49,9 @@ class ListQuery:
 
     @property
     def can_use_tag_index_order(self) -> bool:
-        """Whether an index of `link_tags` has the order of this list."""
+        """Whether an index has the links of the tag in the order of this list."""
+        if self.sort == CHANGED and self.filter.selection.codes is not None:  # this index has no codes
+            return False
         return self.sort in _ORDERS_OF_TAGS and self.filter.can_use_link_tags
 
 
@@ -90,9 +93,9 @@ def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
     """
     sort, after, columns = query.sort, query.after, query.columns
     if query.can_use_tag_index_order:
-        key = value, code = _ORDERS_OF_TAGS[sort]
-        rows = select(*columns, value).join_from(link_tags, links, links.c.code == code)
-        return [IndexRange(key, query.filter.in_link_tags(), rows).after(after)]
+        by, link = _ORDERS_OF_TAGS[sort]
+        rows = select(*columns, by).join_from(link.table, links, links.c[link.key] == link)
+        return [IndexRange((by, link), query.filter.in_link_tags(link.table), rows).after(after)]
     key = value, _ = _ORDERS[sort]
     if sort in (CREATED, CHANGED):
         rows = select(*columns, value) if query.is_sorted else select(*columns)  # parsing timestamps is slow

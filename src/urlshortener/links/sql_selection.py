@@ -10,7 +10,7 @@ from typing import Any, Literal
 from uuid import UUID
 
 import msgspec
-from sqlalchemy import ColumnElement, Select, Text, and_, func, or_, select, type_coerce
+from sqlalchemy import ColumnElement, Select, Table, Text, and_, func, or_, select, type_coerce
 
 from urlshortener.database.base import Database
 from urlshortener.database.schema import (
@@ -153,12 +153,12 @@ class FilterConditions:
         """Return the conditions for the rest of the filter: everything except its terms."""
         return [*self._fields(), *self._dates(), *self._state()]
 
-    def in_link_tags(self) -> Conditions:
-        """Return conditions for the table `link_tags`: the tag, the space and the codes of the filter."""
-        has_tag = [link_tags.c.space == self.selection.space, link_tags.c.tag == self.selection.tag]
+    def in_link_tags(self, table: Table = link_tags) -> Conditions:
+        """Return conditions for `link_tags` or a similar table: the tag, the space and the codes of the filter."""
+        has_tag = [table.c.space == self.selection.space, table.c.tag == self.selection.tag]
         if self.selection.codes is None:
             return has_tag
-        return [*self._codes(link_tags.c.code), without_index(and_(*has_tag))]  # the index of codes is faster
+        return [*self._codes(table.c.code), without_index(and_(*has_tag))]  # the index of codes is faster
 
     def without_indexes(self) -> ColumnElement[bool]:
         """Return one condition for all matches, for which the database uses no index."""
