@@ -420,3 +420,18 @@ async def test_the_links_of_one_person_are_found_and_disabled(
     assert f"Created by: {ANA}" in text_of(confirmation)
     await change(browser, f"/ui/change?{query}", **hidden_fields(confirmation))
     assert await found(browser, state="active") == ["mine"]
+
+
+async def test_the_list_shows_whether_an_invitation_still_works(
+    browser: httpx.AsyncClient, people: People, clock: Clock
+) -> None:
+    await people.accept(await people.invite(ADMIN, "ben@example.org"), PASSWORD)
+    await people.invite(ADMIN, ANA)
+    page = text_of(await browser.get("/ui/people"))
+    assert f"{ANA} invited valid until Nov 24, 2026, 10:00" in page
+    assert page.count("valid until") == 1
+    clock.advance(hours=24)
+    await people.invite(ADMIN, "ben@example.org")
+    page = text_of(await browser.get("/ui/people"))
+    assert f"{ANA} has no password yet" in page
+    assert "ben@example.org has a reset link valid until Nov 25, 2026, 10:00" in page

@@ -1,7 +1,7 @@
 """People who may sign in to the dashboard, stored in the links database."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
@@ -13,7 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from urlshortener.accounts.history import AccountChange, Action, record
 from urlshortener.accounts.passwords import hash_password, is_correct
 from urlshortener.accounts.sessions import VerifiedPassword, digest_of, new_token
-from urlshortener.database.base import Database
+from urlshortener.database.base import Database, fetch_all
 from urlshortener.database.schema import memberships, people, sessions
 from urlshortener.errors import Forbidden, InvalidBody, NotFound
 from urlshortener.messages import Message
@@ -193,6 +193,14 @@ class People:
         """Return all people, sorted by e-mail address. Raises Forbidden."""
         _require_admin(principal)
         return await self._read()
+
+    async def invitation_ends(self, principal: Principal) -> Mapping[UUID, datetime]:
+        """Return when each invitation that still works will expire, by the id of its person. Raises Forbidden."""
+        _require_admin(principal)
+        is_valid = sessions.c.person_id.is_not(None), _IS_UNUSED, sessions.c.expires_at > self._now()
+        statement = select(sessions.c.person_id, sessions.c.expires_at).where(*is_valid)
+        rows = await self._database.read(partial(fetch_all, statement=statement))
+        return {row.person_id: row.expires_at for row in rows}
 
     async def change_role(self, principal: Principal, id_: UUID, role: Role) -> Person:
         """Change a person's role, also for their current sessions. Return the person. Raises Forbidden or NotFound."""

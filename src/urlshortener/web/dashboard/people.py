@@ -15,7 +15,7 @@ from urlshortener.web.dashboard import HOME, PEOPLE
 from urlshortener.web.dashboard.forms import parse_id, read_form
 from urlshortener.web.dashboard.labels import ROLE_DESCRIPTIONS, ROLE_NAMES
 from urlshortener.web.dashboard.link_form import error_messages
-from urlshortener.web.dashboard.render import ask_to_confirm, redirect, render, undo_url
+from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render, undo_url
 from urlshortener.web.dashboard.sign_in import INVITATION
 from urlshortener.web.public_url import PublicUrl
 
@@ -30,7 +30,7 @@ class PeoplePages:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show all people, and a form to invite one."""
         query = request.query_params
-        return await self._page(principal, {}, saved=query.get("saved", ""), removed=query.get("removed", ""))
+        return await self._page(request, principal, {}, saved=query.get("saved", ""), removed=query.get("removed", ""))
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Invite or remove a person, or change their role. With the field `own`, open the invitation at once."""
@@ -47,7 +47,7 @@ class PeoplePages:
                 raise InvalidBody(Message("%(name)s has been removed.", name=email))
             token = await self._people.invite(principal, email, role)
         except InvalidRequest as error:
-            return await self._page(principal, form, error=error)
+            return await self._page(request, principal, form, error=error)
         if "own" in form and not known:
             return redirect(f"{INVITATION}/{token}")
         link = f"{self._public_url.of_page(request.scope)}{INVITATION}/{token}"
@@ -56,7 +56,7 @@ class PeoplePages:
             if known
             else Message("%(name)s (%(role)s)", name=email, role=ROLE_NAMES[role or Role.EDITOR])
         )
-        return await self._page(principal, {}, link, invited, invited_again=known.name if known else "")
+        return await self._page(request, principal, {}, link, invited, invited_again=known.name if known else "")
 
     async def _remove(self, principal: Principal, form: Mapping[str, str]) -> Response:
         """Remove a person after a confirmation. If the form has the field `since`, return to the undo preview."""
@@ -99,6 +99,7 @@ class PeoplePages:
 
     async def _page(
         self,
+        request: Request,
         principal: Principal,
         form: Mapping[str, str],
         link: str = "",
@@ -121,5 +122,7 @@ class PeoplePages:
             is_invited_again=bool(invited_again),
             has_old_password=any(person.has_password for person in people if person.email == invited_again),
             people=people,
+            invitation_ends=await self._people.invitation_ends(principal),
+            zone=reader_zone(request),
             roles=ROLE_DESCRIPTIONS,
         )
