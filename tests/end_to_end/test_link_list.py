@@ -335,6 +335,17 @@ def test_selected_links_are_downloaded(chromium: Browser, system: System) -> Non
         expect(rows.first.get_by_role("checkbox")).to_be_checked()
 
 
+def test_a_filtered_list_is_shared_without_the_selection(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?q={code}&selected={code}")
+        page.get_by_text("Share view").click()
+        page.get_by_role("button", name="Copy the link to this view").click()
+        expect(page.get_by_role("button", name="Copied")).to_be_visible()
+        assert page.evaluate("navigator.clipboard.readText()") == f"{pages_of(system)}/ui?q={code}"
+
+
 def test_a_column_heading_sorts_the_list_and_keeps_the_search(chromium: Browser, system: System) -> None:
     code = create_link(system)
     with new_page(chromium) as page:

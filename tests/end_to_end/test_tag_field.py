@@ -129,6 +129,8 @@ def test_each_pasted_cell_becomes_a_tag(chromium: Browser, system: System) -> No
     with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
         field = open_settings(page, system, create_link(system))
         page.evaluate("text => navigator.clipboard.writeText(text)", "one\ttwo\r\nthree words here\r\n")
+        field.fill("replaced")
+        field.press("Control+a")
         field.press("Control+v")
         expect(tag_buttons(page)).to_have_text(["one", "two", "three words here"])
 

@@ -93,15 +93,18 @@ async def test_everything_since_a_chosen_action_is_undone(
     assert await found(browser, state="disabled") == ["bird"]
 
 
-async def test_the_preview_warns_if_a_colleague_has_changed_a_new_link(
+async def test_the_preview_warns_if_a_colleague_has_set_the_target_of_a_new_link(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
     since = clock()
     await create(links, clock, "cat", by=INTRUDER)
     await links.service.update(INTRUDER, "cat", Change(target=EVIL), NO_HOSTS)
-    assert "somebody else has changed it" not in text_of(await preview(browser, since))
+    await links.service.update(ADMIN, "cat", Change(tags=("b",)), NO_HOSTS)
+    assert "somebody else has set its target" not in text_of(await preview(browser, since))
     await links.service.update(COLLEAGUE, "cat", Change(target=GOOD), NO_HOSTS)
-    assert "somebody else has changed it" in text_of(await preview(browser, since))
+    assert "somebody else has set its target" in text_of(await preview(browser, since))
+    await links.service.update(INTRUDER, "cat", Change(target=EVIL), NO_HOSTS)
+    assert "somebody else has set its target" not in text_of(await preview(browser, since))
 
 
 async def act_at_random(links: Links, clock: Clock, author: Principal, codes: Sequence[str], dice: Random) -> None:

@@ -66,8 +66,8 @@ async def test_the_page_confirms_a_changed_role(browser: httpx.AsyncClient) -> N
 async def test_a_new_password_does_not_bring_back_a_removed_person(browser: httpx.AsyncClient, people: People) -> None:
     await people.invite(ADMIN, ANA, Role.VIEWER)
     invited_again = text_of(await browser.post("/ui/people", data={"reset": ANA}))
-    assert "who keeps the role Viewer" in invited_again
-    assert "Earlier links for this person no longer work." in invited_again
+    assert "keeps the role Viewer" in invited_again
+    assert "Earlier invitations and reset links no longer work." in invited_again
     [person] = await people.list(ADMIN)
     await people.remove(ADMIN, person.id)
     assert f"{ANA} has been removed." in text_of(await browser.post("/ui/people", data={"reset": ANA}))

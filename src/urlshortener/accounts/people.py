@@ -194,7 +194,7 @@ class People:
         _require_admin(principal)
         return await self._read()
 
-    async def invitation_ends(self, principal: Principal) -> Mapping[UUID, datetime]:
+    async def invitation_expiries(self, principal: Principal) -> Mapping[UUID, datetime]:
         """Return when each invitation that still works will expire, by the id of its person. Raises Forbidden."""
         _require_admin(principal)
         is_valid = sessions.c.person_id.is_not(None), _IS_UNUSED, sessions.c.expires_at > self._now()

@@ -93,9 +93,10 @@ def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
     """
     sort, after, columns = query.sort, query.after, query.columns
     if query.can_use_tag_index_order:
-        by, link = _ORDERS_OF_TAGS[sort]
-        rows = select(*columns, by).join_from(link.table, links, links.c[link.key] == link)
-        return [IndexRange((by, link), query.filter.in_link_tags(link.table), rows).after(after)]
+        by_tag = _ORDERS_OF_TAGS[sort]
+        table, unique = by_tag[1].table, by_tag[1].key
+        rows = select(*columns, by_tag[0]).join_from(table, links, links.c[unique] == table.c[unique])
+        return [IndexRange(by_tag, query.filter.in_link_tags(table), rows).after(after)]
     key = value, _ = _ORDERS[sort]
     if sort in (CREATED, CHANGED):
         rows = select(*columns, value) if query.is_sorted else select(*columns)  # parsing timestamps is slow

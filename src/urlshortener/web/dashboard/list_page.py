@@ -91,7 +91,8 @@ class ListPages:
         existing = await self._find_link(principal, request.query_params.get("like"))
         if existing is None:
             return await self._list_page(request, principal, EMPTY_FORM)
-        form = similar_link_form(existing, reader_zone(request), self._now()) | {"like": existing.code}
+        form = similar_link_form(existing, reader_zone(request), self._now())
+        form |= {"like": existing.code, "copied_tags": ", ".join(existing.tags)}
         return await self._list_page(request, principal, form)
 
     async def create(self, request: Request, principal: Principal) -> Response:

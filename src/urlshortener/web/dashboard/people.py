@@ -1,13 +1,14 @@
 """The page on which admins invite people, change their roles and remove them."""
 
 from collections.abc import Mapping
+from typing import NamedTuple
 from urllib.parse import urlencode
 from uuid import UUID
 
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.accounts.people import People, Person
+from urlshortener.accounts.people import People, Person, normalise_email
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
@@ -18,6 +19,13 @@ from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render, undo_url
 from urlshortener.web.dashboard.sign_in import INVITATION
 from urlshortener.web.public_url import PublicUrl
+
+
+class _Invitation(NamedTuple):
+    link: str
+    email: str
+    role_note: Message
+    is_repeated: bool  # whether the person was invited before
 
 
 class PeoplePages:
@@ -51,12 +59,13 @@ class PeoplePages:
         if "own" in form and not known:
             return redirect(f"{INVITATION}/{token}")
         link = f"{self._public_url.of_page(request.scope)}{INVITATION}/{token}"
-        invited = (
-            Message("%(name)s, who keeps the role %(role)s", name=known.name, role=ROLE_NAMES[known.role])
+        role_note = (
+            Message("This person keeps the role %(role)s.", role=ROLE_NAMES[known.role])
             if known
-            else Message("%(name)s (%(role)s)", name=email, role=ROLE_NAMES[role or Role.EDITOR])
+            else Message("This person gets the role %(role)s.", role=ROLE_NAMES[role or Role.EDITOR])
         )
-        return await self._page(request, principal, {}, link, invited, invited_again=known.name if known else "")
+        invitation = _Invitation(link, normalise_email(email), role_note, is_repeated=bool(known))
+        return await self._page(request, principal, {}, invitation)
 
     async def _remove(self, principal: Principal, form: Mapping[str, str]) -> Response:
         """Remove a person after a confirmation. If the form has the field `since`, return to the undo preview."""
@@ -102,27 +111,23 @@ class PeoplePages:
         request: Request,
         principal: Principal,
         form: Mapping[str, str],
-        link: str = "",
-        invited: str = "",
+        invitation: _Invitation | None = None,
         *,
         error: InvalidRequest | None = None,
         saved: str = "",  # the id of a person whose role has been changed
         removed: str = "",  # the e-mail address of a person who has just been removed
-        invited_again: str = "",  # the e-mail address of a known person who has just been invited
     ) -> Response:
         people = await self._people.list(principal)
         return await render(
             "people.html",
             form={"email": "", "role": Role.EDITOR, **form},
             errors=error_messages(error, ("email", "role")),
-            link=link,
-            invited=invited,
+            invitation=invitation,
             saved=saved,
             removed=removed,
-            is_invited_again=bool(invited_again),
-            has_old_password=any(person.has_password for person in people if person.email == invited_again),
+            has_old_password=invitation and any(each.has_password for each in people if each.email == invitation.email),
             people=people,
-            invitation_ends=await self._people.invitation_ends(principal),
+            invitation_expiries=await self._people.invitation_expiries(principal),
             zone=reader_zone(request),
             roles=ROLE_DESCRIPTIONS,
         )

@@ -33,8 +33,8 @@ _OWN_PAGE = re.compile(
     r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|health|qr-codes)|\?)[!-\[\]-~]{0,2000}"
 )
 _INVALID_INVITATION = Message(
-    "This invitation was used before or has expired. If you have a newer one, open that. "
-    "Otherwise, sign in with your password, or ask for a new invitation."
+    "This invitation was used before, has expired or was replaced by a newer one. "
+    "Sign in with your password, or ask for a new invitation."
 )
 _NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the API key.")
 

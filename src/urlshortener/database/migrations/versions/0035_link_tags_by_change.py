@@ -65,7 +65,7 @@ _SQLITE = (
     CREATE TRIGGER link_tags_by_change_update AFTER {_UPDATE} ON links WHEN {_HAS_TAGS}
     BEGIN {_REMOVE} {_ADD_NEW} END
     """,
-    f"CREATE TRIGGER link_tags_by_change_delete AFTER DELETE ON links BEGIN {_REMOVE} END",
+    f"CREATE TRIGGER link_tags_by_change_delete AFTER DELETE ON links WHEN old.tags <> '[]' BEGIN {_REMOVE} END",
 )
 
 

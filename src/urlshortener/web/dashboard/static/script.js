@@ -41,7 +41,7 @@ document.addEventListener("htmx:beforeSend", ({ detail: { elt, xhr } }) => {
 });
 
 async function copyFrom(button, pendingCopy) {
-  const text = button.dataset.copy || location.href;
+  const text = button.dataset.copy || new URL(document.getElementById("links")?.dataset.view ?? "", location).href;
   const isCopied = (pendingCopy && await pendingCopy) || await copy(text);
   if (!isCopied) return complain(texts().copyFailed);
   if (document.getElementById("complaint").textContent === texts().copyFailed) complain("");
@@ -409,11 +409,11 @@ const COMMA = /[,、､，]/;
 const splitTags = (text) => text.split(COMMA).map((tag) => tag.trim().toLowerCase().replace(/\s+/g, " ")).filter(Boolean);
 const tagField = () => document.getElementById("tags");
 const chosenTags = () => splitTags(tagField().nextElementSibling.value);
+const shownTags = () => [...new Set([...chosenTags(), ...campaignTags().map(([tag]) => tag)])];
 
 function setTags(tags) {
-  const value = [...new Set(tags)].join(", ");
-  setAndFireInput(tagField().nextElementSibling, { value });
-  announce(`${tagField().labels[0].textContent}: ${value || 0}`);
+  setAndFireInput(tagField().nextElementSibling, { value: [...new Set(tags)].join(", ") });
+  announce(shownTags().join(", ") || texts().noTags);
 }
 
 // Returns the tags that the service will add for the campaign, each with its checkbox. See link_form.py.
@@ -440,7 +440,7 @@ function prepareTagField() {
 
 function showTags() {
   for (const button of document.querySelectorAll(".tag-field .tag")) button.remove();
-  for (const tag of new Set([...chosenTags(), ...campaignTags().map(([tag]) => tag)])) {
+  for (const tag of shownTags()) {
     const button = Object.assign(document.createElement("button"), { type: "button", className: "tag", textContent: tag });
     button.ariaLabel = texts().removeTag.replace("{}", () => tag);
     button.dataset.color = new TextEncoder().encode(tag).reduce((sum, byte) => sum + byte, 0) % 6; // as in labels.py
@@ -472,7 +472,9 @@ document.addEventListener("paste", (event) => {
   const cells = event.target.name === "typed_tag" ? event.clipboardData.getData("text").split(/[\t\n]/) : [];
   if (cells.length < 2) return;
   event.preventDefault();
-  addTags(cells.join(), event.target.value);
+  const field = event.target;
+  field.setRangeText(cells.join(), field.selectionStart, field.selectionEnd, "end");
+  addTags(field.value);
 });
 
 // Enter adds a tag. In the empty field, it submits the form, and Backspace makes the last tag editable again.
@@ -641,7 +643,7 @@ for (const name of ["focusin", "pointerover"]) document.addEventListener(name, s
 // A column heading sends the search form, so that text that was just typed there is kept.
 document.addEventListener("click", (event) => {
   const { sort } = event.target.dataset;
-  if (!sort || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  if (!sort || event.ctrlKey || event.metaKey || event.shiftKey || !document.querySelector(SEARCH_FORM).checkValidity()) return;
   event.preventDefault();
   setAndFireInput(document.getElementById("sort"), { value: sort });
   document.querySelector(SEARCH_FORM).requestSubmit();
