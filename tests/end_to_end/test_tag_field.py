@@ -125,6 +125,20 @@ def test_after_going_back_the_visible_tags_are_saved(chromium: Browser, system: 
         assert saved_tags(system, code) == ["flyer", "poster"]
 
 
+def test_after_going_back_the_visible_tag_of_the_campaign_is_saved(chromium: Browser, system: System) -> None:
+    original = create_link(system, "https://example.com/?utm_campaign=autumn", tags=["autumn"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?like={original}")
+        page.get_by_label("Tag the link with the campaign").uncheck()
+        page.goto(f"{pages_of(system)}/ui/tags")
+        page.go_back()
+        page.get_by_text("Title, tags, expiry").click()
+        expect(tag_buttons(page)).to_have_text(["autumn"])
+        page.get_by_role("button", name="Shorten").last.click()
+        assert saved_tags(system, page.get_by_label("New link").locator(".unbroken").inner_text()) == ["autumn"]
+
+
 def test_each_pasted_cell_becomes_a_tag(chromium: Browser, system: System) -> None:
     with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
         field = open_settings(page, system, create_link(system))
