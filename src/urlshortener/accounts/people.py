@@ -195,7 +195,7 @@ class People:
         return await self._read()
 
     async def invitation_expiries(self, principal: Principal) -> Mapping[UUID, datetime]:
-        """Return when each invitation that still works will expire, by the id of its person. Raises Forbidden."""
+        """Return the expiry time of each valid invitation, by person id. Raises Forbidden."""
         _require_admin(principal)
         is_valid = sessions.c.person_id.is_not(None), _IS_UNUSED, sessions.c.expires_at > self._now()
         statement = select(sessions.c.person_id, sessions.c.expires_at).where(*is_valid)

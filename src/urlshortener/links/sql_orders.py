@@ -93,10 +93,10 @@ def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
     """
     sort, after, columns = query.sort, query.after, query.columns
     if query.can_use_tag_index_order:
-        by_tag = _ORDERS_OF_TAGS[sort]
-        table, unique = by_tag[1].table, by_tag[1].key
-        rows = select(*columns, by_tag[0]).join_from(table, links, links.c[unique] == table.c[unique])
-        return [IndexRange(by_tag, query.filter.in_link_tags(table), rows).after(after)]
+        tag_value, tag_unique = _ORDERS_OF_TAGS[sort]
+        table = tag_value.table
+        rows = select(*columns, tag_value).join_from(table, links, links.c[tag_unique.key] == tag_unique)
+        return [IndexRange((tag_value, tag_unique), query.filter.in_link_tags(table), rows).after(after)]
     key = value, _ = _ORDERS[sort]
     if sort in (CREATED, CHANGED):
         rows = select(*columns, value) if query.is_sorted else select(*columns)  # parsing timestamps is slow

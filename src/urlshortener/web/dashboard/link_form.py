@@ -57,7 +57,7 @@ EMPTY_FORM = {"campaign_tag": "on"}
 
 
 def with_typed_tag(form: Mapping[str, str]) -> dict[str, str]:
-    """Append the field `typed_tag` to `tags`. With scripts, it has the text that has not been confirmed with Enter."""
+    """Append the field `typed_tag` to `tags`. script.js uses it for text that was not confirmed with Enter."""
     typed = form.get("typed_tag")
     return {**form, "tags": ", ".join(split_tags(f"{form.get('tags', '')},{typed}"))} if typed else dict(form)
 
