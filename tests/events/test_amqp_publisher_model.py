@@ -264,3 +264,15 @@ class PublisherModel(RuleBasedStateMachine):
 
 TestPublisherModel = PublisherModel.TestCase
 TestPublisherModel.settings = settings(max_examples=60, stateful_step_count=25, deadline=None)
+
+
+def test_an_event_survives_two_kills_in_a_row() -> None:
+    model = PublisherModel()
+    model.append_events(count=1)
+    model.answer_message(which=0, how="ack")
+    model.restart_process(cleanly=False)
+    model.append_events(count=1)
+    model.advance_time(seconds=0.3)
+    model.restart_process(cleanly=False)
+    model.teardown()
+    assert len(model.stored) == 2

@@ -472,6 +472,9 @@ asyncio.run(main())
 
 def simulate_kill(spool: Spool) -> None:
     """Stop writing and release the locks, as if the process were killed."""
+    # A timer would write to a closed file descriptor, which the next spool may have reused for another file.
+    for timer in filter(None, (spool._cursor_timer, spool._disk_timer, spool._retire_timer)):
+        timer.cancel()
     for epoch in spool._epochs():
         epoch.release()
     spool._is_closed = True
