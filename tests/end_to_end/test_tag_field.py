@@ -43,6 +43,38 @@ def test_tags_are_added_with_enter_or_a_comma_and_removed_with_a_click(chromium:
         assert saved_tags(system, code) == ["<b>", "second", "spring sale", "third", "春"]
 
 
+def test_enter_adds_a_suggestion_that_the_browser_inserts_after_keydown(chromium: Browser, system: System) -> None:
+    """WebKit does this."""
+    with new_page(chromium) as page:
+        field = open_settings(page, system, create_link(system))
+        field.fill("web")
+        field.dispatch_event("keydown", {"key": "Enter"})
+        field.fill("webinar")
+        field.dispatch_event("keyup", {"key": "Enter"})
+        expect(tag_buttons(page)).to_have_text(["webinar"])
+
+
+def test_releasing_enter_late_does_not_add_the_start_of_the_next_tag(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_settings(page, system, create_link(system)).fill("flyer")
+        page.keyboard.down("Enter")
+        page.keyboard.type("po")
+        page.keyboard.up("Enter")
+        page.keyboard.type("ster\n")
+        expect(tag_buttons(page)).to_have_text(["flyer", "poster"])
+
+
+def test_after_typing_only_the_second_escape_leaves_the_field(chromium: Browser, system: System) -> None:
+    """The first one closes the suggestions."""
+    with new_page(chromium) as page:
+        field = open_settings(page, system, create_link(system))
+        field.press_sequentially("web")
+        page.keyboard.press("Escape")
+        expect(field).to_be_focused()
+        page.keyboard.press("Escape")
+        expect(field).not_to_be_focused()
+
+
 def test_backspace_makes_the_last_tag_editable_and_it_is_saved_without_enter(chromium: Browser, system: System) -> None:
     code = create_link(system, tags=["flyer", "poster"])
     with new_page(chromium) as page:

@@ -158,8 +158,9 @@ document.addEventListener("htmx:afterSwap", ({ detail: page }) => {
 });
 
 // Send one form at a time. A queued form could include later input, and its response could replace an unread page.
+// While the undo preview is skipping a link, its other URLs are outdated too.
 document.addEventListener("htmx:confirm", (event) => {
-  if (event.detail.verb === "get") return;
+  if (event.detail.verb === "get" && !event.target.matches("main:has(#skip.htmx-request) *")) return;
   complain(isSendingForm() ? texts().busy : "");
   if (isSendingForm()) event.preventDefault();
 });
@@ -478,17 +479,32 @@ document.addEventListener("paste", (event) => {
 });
 
 // Enter adds a tag. In the empty field, it submits the form, and Backspace makes the last tag editable again.
+let isEnterPending = false;
+let maySuggestionsBeOpen = false;
+
 document.addEventListener("keydown", (event) => {
   const { isComposing, key, keyCode, repeat, target } = event;
-  if (target.name !== "typed_tag" || isComposing || keyCode === 229) return; // Safari ends a composition before its Enter
+  const isTagKey = target.name === "typed_tag" && !isComposing && keyCode !== 229; // Safari ends a composition before its Enter
+  isEnterPending = isTagKey && key === "Enter";
+  if (!isTagKey) return;
+  if (key === "Escape" && target.value && maySuggestionsBeOpen) event.stopPropagation(); // close them, but stay in the field
+  maySuggestionsBeOpen = key !== "Escape";
   const tags = chosenTags();
-  if (key === "Enter" && target.value.trim()) addTags(target.value);
-  else if (key === "Backspace" && !target.value && tags.length && !repeat) {
-    setAndFireInput(target, { value: tags.pop() });
-    setTags(tags);
-  } else return;
+  if (key !== "Backspace" || target.value || !tags.length || repeat) return;
   event.preventDefault();
+  setAndFireInput(target, { value: tags.pop() });
+  setTags(tags);
 }, true);
+
+// WebKit inserts a chosen suggestion only after `keydown`, and then sends no `keypress`.
+for (const name of ["keypress", "keyup"]) {
+  document.addEventListener(name, (event) => {
+    if (!isEnterPending || event.target.name !== "typed_tag" || !event.target.value.trim()) return;
+    isEnterPending = false;
+    event.preventDefault();
+    addTags(event.target.value);
+  });
+}
 
 document.addEventListener("click", ({ target }) => {
   if (!target.matches(".tag-field, .tag-field .tag")) return;
@@ -728,6 +744,19 @@ document.addEventListener("keydown", (event) => {
   if (event.key !== "Enter" || event.isComposing || !event.target.matches("textarea#url")) return;
   event.preventDefault();
   event.target.form.requestSubmit();
+});
+
+// Arrow keys move through the items of an open menu.
+document.addEventListener("keydown", (event) => {
+  const menu = document.querySelector(":popover-open");
+  if (!menu || event.ctrlKey || event.metaKey || event.altKey || event.target.matches(TEXT_FIELD)) return;
+  if (!menu.contains(event.target) && !event.target.matches("body, [popovertarget]")) return; // Tab has left the menu
+  const items = [...menu.querySelectorAll("a, button")].filter((item) => item.checkVisibility());
+  const current = items.indexOf(document.activeElement);
+  const next = { ArrowDown: current + 1, ArrowUp: Math.max(current, 0) - 1, Home: 0, End: -1 }[event.key];
+  if (next === undefined) return;
+  event.preventDefault();
+  items.at(next % items.length).focus();
 });
 
 // ---- keyboard shortcuts
