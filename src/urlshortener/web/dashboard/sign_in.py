@@ -32,10 +32,6 @@ INVITATION = "/ui/invitation"
 _OWN_PAGE = re.compile(
     r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|health|qr-codes)|\?)[!-\[\]-~]{0,2000}"
 )
-_INVALID_INVITATION = Message(
-    "This invitation was used before, has expired or was replaced by a newer one. "
-    "Sign in with your password, or ask for a new invitation."
-)
 _NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the API key.")
 
 Handler = Callable[[Request, Principal], Awaitable[Response]]
@@ -188,7 +184,7 @@ class SignIn:
         email = await self._people.find_invited(token)
         try:
             if email is None or await self._people.accept(token, password) is None:
-                return await self._form_page(HOME, _INVALID_INVITATION, 410)
+                return await render("invalid_invitation.html", status=410)
         except InvalidBody as error:
             return await self._invitation_page(token, error)
         return await self.start_session(request, email, password)
@@ -196,7 +192,7 @@ class SignIn:
     async def _invitation_page(self, token: str, error: InvalidBody | None = None) -> Response:
         email = await self._people.find_invited(token)
         if email is None:
-            return await self._form_page(HOME, _INVALID_INVITATION, 410)
+            return await render("invalid_invitation.html", status=410)
         return await render(
             "invitation.html", email=email, min_length=MIN_PASSWORD_LENGTH, errors=error_messages(error, ["password"])
         )
