@@ -254,7 +254,7 @@ def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> No
     with new_page(chromium) as page:
         sign_in(page, system)
         open_clicks(page, system, "/ui/tags/advert%20a?period=7d", 1)
-        page.get_by_role("link", name="Choose another tag").click()
+        page.get_by_role("link", name="All tags").click()
         rows = page.get_by_role("row").filter(has_text="advert")
         expect(rows.locator("data")).to_have_text(["1", "0", "1"])
         page.get_by_role("table").get_by_role("link", name="Clicks").click()

@@ -54,7 +54,9 @@ async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx
     assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
     today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
     assert (today["Clicks by people"], today["Previous period"]) == ("3", "3")
-    assert (await campaign.get("/ui/tags/unknown")).status_code == 404
+    unknown = await campaign.get("/ui/tags/unknown")
+    assert (unknown.status_code, follow(unknown, "All tags")) == (404, "/ui/tags")
+    assert "It may have been renamed or deleted." in text_of(unknown)
 
 
 async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: httpx.AsyncClient) -> None:
@@ -131,7 +133,7 @@ async def test_a_most_clicked_link_without_a_title_is_shown_with_its_target(
 
 async def test_the_period_is_kept_while_tags_are_compared(campaign: httpx.AsyncClient) -> None:
     first = await campaign.get("/ui/tags/pets?from=2026-11-20&to=2026-11-22")
-    tags = await campaign.get(follow(first, "Choose another tag"))
+    tags = await campaign.get(follow(first, "All tags"))
     assert figures(await campaign.get(follow(tags, "spring sale")))["Clicks by people"] == "9"
 
 

@@ -221,7 +221,7 @@ async def test_renaming_warns_of_a_merge_only_if_the_new_tag_exists(
 
 async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.AsyncClient) -> None:
     """Even if the list shows only some of them because of a search."""
-    renaming = await change(browser, "/ui/change?tag=sale&q=cat3", action="rename_tag", tag="spring", all="yes")
+    renaming = await change(browser, "/ui/change?tag=sale&q=cat3", action="rename_tag", tag="Spring", all="yes")
     assert "Rename the tag “sale” to “spring”? This changes every link with this tag (5 links)" in text_of(renaming)
     renamed = await change(browser, "/ui/change?tag=sale&q=cat3", **hidden_fields(renaming))
     assert "5 links" in await result_of(browser, renamed)
@@ -230,6 +230,8 @@ async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.Asyn
     deleted = await change(browser, "/ui/change?tag=spring", **hidden_fields(deleting))
     assert "Deleted the tag of 5 links." in await result_of(browser, deleted)
     assert await found(browser, tag="spring") == []
+    assert "It may have been renamed or deleted." in text_of(await browser.get("/ui?tag=spring&sort=clicks"))
+    assert "It may have been renamed" not in text_of(await browser.get("/ui?tag=spring&q=cat"))
     assert len(await found(browser)) == 6
 
 

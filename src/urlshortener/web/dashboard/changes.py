@@ -148,8 +148,10 @@ class ChangePages:
         codes = [] if "all" in form else codes
         if not codes and "all" not in form:
             raise InvalidBody(Message("Select the links that you want to change."))
-        if form.get("action") == "rename_tag" and normalise_tag(form.get("tag", "")) == normalise_tag(view.tag):
-            return redirect(view.url())
+        if form.get("action") == "rename_tag":
+            form = {**form, "tag": normalise_tag(form.get("tag", ""))}
+            if form["tag"] == normalise_tag(view.tag):
+                return redirect(view.url())
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":

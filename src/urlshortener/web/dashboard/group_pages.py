@@ -36,7 +36,7 @@ from urlshortener.web.dashboard.clicks_view import ALL_TIME, MAX_LINKS_FOR_GRAPH
 from urlshortener.web.dashboard.downloads import csv_download, download_clicks
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import ListView
-from urlshortener.web.dashboard.render import is_partial, reader_zone, render, tag_url
+from urlshortener.web.dashboard.render import is_partial, is_scripted, reader_zone, render, tag_url
 from urlshortener.web.dashboard.utm_parameters import parameters_of
 
 _DEFAULT_PERIOD = "30d"
@@ -118,7 +118,13 @@ class GroupPages:
 
     async def show_tag(self, request: Request, principal: Principal) -> Response:
         """Show the clicks on the links with a tag. With the parameter `total`, send cells for the list of tags."""
-        group = await self._analytics.find_group(normalise_tag(request.path_params["tag"], "tag"))
+        tag = normalise_tag(request.path_params["tag"], "tag")
+        try:
+            group = await self._analytics.find_group(tag)
+        except NotFound:
+            if is_scripted(request):  # the browser shows the error on the current page
+                raise
+            return await render("unknown_tag.html", status=404, tag=tag)
         periods = self._clicks.group_periods()
         view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], [*periods, ALL_TIME])
         if view.period == ALL_TIME:
