@@ -1,6 +1,7 @@
 """People, invitations and passwords, stored in SQLite and in PostgreSQL."""
 
 import asyncio
+from datetime import timedelta
 from typing import Any
 from uuid import UUID, uuid4
 
@@ -12,7 +13,7 @@ from tests.accounts.conftest import Clock
 from urlshortener.accounts import passwords
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import INVITATION_LIFETIME, People
-from urlshortener.accounts.sessions import Sessions
+from urlshortener.accounts.sessions import SESSION_LIFETIME, Sessions
 from urlshortener.database import schema
 from urlshortener.database.base import Database
 from urlshortener.errors import Forbidden, InvalidBody, NotFound
@@ -57,6 +58,27 @@ async def test_concurrent_uses_of_an_invitation_set_one_password(people: People)
     valid = [await person_with(people, "ana@example.org", password) for password in tried]
     assert [id_ for id_ in accepted if id_] == [id_ for id_ in valid if id_]
     assert accepted == valid
+
+
+async def test_the_last_use_is_that_of_the_most_recently_used_session(
+    people: People, sessions: Sessions, clock: Clock
+) -> None:
+    await people.invite(ADMIN, "ana@example.org")
+    [ana] = await people.list(ADMIN)
+    await sessions.start()
+    assert await people.last_uses(ADMIN) == {}
+    first = await sessions.start(ana.id)
+    clock.now += timedelta(hours=1)
+    await sessions.start(ana.id)
+    assert await people.last_uses(ADMIN) == {ana.id: clock.now}
+    clock.now += timedelta(hours=1)
+    await sessions.find(first)
+    await sessions.last_uses.save()
+    assert await people.last_uses(ADMIN) == {ana.id: clock.now}
+    clock.now += SESSION_LIFETIME
+    assert await people.last_uses(ADMIN) == {}
+    with pytest.raises(Forbidden):
+        await people.last_uses(Principal(ana.email, Role.EDITOR))
 
 
 async def test_an_invitation_expires(people: People, clock: Clock) -> None:

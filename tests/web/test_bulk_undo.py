@@ -48,7 +48,7 @@ async def preview(browser: httpx.AsyncClient, since: datetime, name: str = INTRU
 
 async def confirm(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
     """Send the form of the page, and of each page that shows the progress."""
-    while form := re.search(rf'method="post" action="({UNDO}[^"]*)"(.*?)</form>', page.text, re.DOTALL):
+    while form := re.search(rf'method="post" action="({UNDO}\?[^"]*)"(.*?)</form>', page.text, re.DOTALL):
         data: dict[str, list[str]] = {}
         for name, value in re.findall(r'name="(\w+)" value="([^"]*)"', form[2]):
             data.setdefault(name, []).append(html.unescape(value))
@@ -91,6 +91,81 @@ async def test_everything_since_a_chosen_action_is_undone(
     assert "Undid the changes to 2 links. Disabled 1 link." in text_of(await confirm(browser, page))
     assert await live_links(links, "cat", "dog") == before
     assert await found(browser, state="disabled") == ["bird"]
+
+
+async def test_the_preview_shows_the_current_and_the_restored_value_of_each_field(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = await create(links, clock, "cat")
+    await links.service.update(INTRUDER, "cat", Change(title="<b>Free", tags=("b",)), NO_HOSTS)
+    text = text_of(await preview(browser, since))
+    assert "changed the title Now: “<b>Free” Will be: empty" in text
+    assert "changed the tags Now: “b” Will be: “a”" in text
+
+
+async def toggle(browser: httpx.AsyncClient, page: httpx.Response, label: str) -> httpx.Response:
+    """Press a button that skips a link, or includes it again."""
+    [code] = re.findall(f'form="skip" name="code" value="([^"]*)" aria-label="{label}"', page.text)
+    [action] = re.findall('<form id="skip" method="post" action="([^"]*)"', page.text)
+    return await browser.post(html.unescape(action), data={"code": code}, follow_redirects=True)
+
+
+async def test_skipped_links_are_left_unchanged(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    since = await create(links, clock, "cat", "dog", "fox")
+    for code in ("cat", "dog", "fox"):
+        await links.service.update(INTRUDER, code, Change(target=EVIL), NO_HOSTS)
+    await create(links, clock, "bird", by=INTRUDER)
+    page = await preview(browser, since)
+    for label in ("Skip: cat", "Skip: bird", "Skip: dog", "Do not skip: dog"):
+        page = await toggle(browser, page, label)
+    assert f"cat will not be changed key ci changed the target Before: {GOOD} After: {EVIL}" in text_of(page)
+    assert "Will be reverted 2 links" in text_of(page) and "Undo all other changes since" in text_of(page)
+
+    result = text_of(await confirm(browser, page))
+    assert "Undid the changes to 2 links." in result
+    assert f"Skipped links bird Target: {GOOD} cat Target: {EVIL}" in result
+    after = await live_links(links, "cat", "dog", "fox", "bird")
+    assert {code for code, link in after.items() if link.target == EVIL} == {"cat"}
+    assert after["bird"].enabled
+
+
+async def test_links_can_be_skipped_on_every_page_of_the_preview(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = clock()
+    await create(links, clock, *(f"new{number:03}" for number in range(120)), by=INTRUDER)
+    page = await toggle(browser, await preview(browser, since), "Skip: new119")
+    for _ in range(3):
+        page = await browser.get(follow(page, "Show older actions"))
+    page = await toggle(browser, page, "Skip: new050")
+    assert "Skip: new049" in page.text, "the same page is shown again"
+    assert "Other skipped links new119" in text_of(page)
+    assert "Disabled 118 links." in text_of(await confirm(browser, page))
+    assert sorted(await found(browser, state="active")) == ["new050", "new119"]
+
+
+async def test_links_stay_skipped_if_earlier_actions_are_included(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = await create(links, clock, "cat", by=INTRUDER)
+    await create(links, clock, "dog", by=INTRUDER)
+    page = await toggle(browser, await preview(browser, since), "Skip: dog")
+    assert "confirm-bar" not in page.text, "nothing is left to undo"
+    assert "Do not skip: dog" in (await browser.get(follow(page, "Include them"), follow_redirects=True)).text
+    await confirm(browser, await browser.get(follow(page, "Undo this too")))
+    assert await found(browser, state="active") == ["dog"]
+
+
+async def test_at_most_20_links_can_be_skipped(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    codes = [f"purged{number}" for number in range(20)]
+    scope = {"name": INTRUDER.name, "since": clock().isoformat()}
+    await create(links, clock, "cat", by=INTRUDER)
+    page = await browser.get(UNDO, params={**scope, "skip": "#".join([*codes, "not a code?"])})
+    assert "At most 20 links can be skipped." in text_of(page) and "Skip: cat" not in page.text
+    assert "Skip: cat" in (await toggle(browser, page, "Do not skip: purged0")).text
+    refused = await browser.post(UNDO, params={**scope, "skip": "#".join([*codes, "dog"])})
+    assert refused.status_code == 422 and "At most 20 links" in refused.text
+    assert await found(browser, state="disabled") == []
 
 
 async def test_the_preview_warns_if_a_colleague_has_set_the_target_of_a_new_link(
@@ -494,6 +569,7 @@ async def test_only_admins_can_undo(browser: httpx.AsyncClient, people: People, 
     await sign_in(browser, people, Role.EDITOR)
     page = await preview(browser, clock())
     assert (page.status_code, (await browser.post(page.url)).status_code) == (403, 403)
+    assert (await browser.post(page.url.copy_with(path=f"{UNDO}/skip"))).status_code == 403
 
 
 @pytest.mark.parametrize("name", ["key ci", ANA])
@@ -504,7 +580,7 @@ async def test_after_revoking_access_the_preview_is_shown_again(
     await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
     await people.invite(ADMIN, ANA, Role.EDITOR)
     await create(links, clock, "cat", by=INTRUDER)
-    page = await preview(browser, clock(), name)
+    page = await browser.get(UNDO, params={"name": name, "since": clock().isoformat(), "skip": "cat#dog"})
     question = await press(browser, page, "Remove this person" if name == ANA else "Revoke this key")
     assert (await browser.get(follow(question, "Cancel"))).url == page.url
     fields = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', question.text))

@@ -8,12 +8,13 @@ from datetime import timedelta
 import httpx
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.pages import text_of
+from tests.web.pages import shorten, text_of
 
 
 async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncClient) -> None:
     created = await browser.post("/ui/keys", data={"name": "Newsletter", "role": "viewer", "end": "2030-12-31"})
     [ending] = set(re.findall(r"us_\w{33}(\w{4})\b", created.text))
+    assert "-X PATCH" not in created.text
     page = await browser.get("/ui/keys")
     assert "us_" not in page.text
     assert 'href="http://s.example/docs"' in page.text
@@ -45,8 +46,24 @@ async def test_the_command_beside_a_new_key_creates_a_link(
     [command] = re.findall("<pre>(.*)</pre>", page.text)
     _, url, _, key, _, content_type, _, body = shlex.split(html.unescape(command))
     assert re.fullmatch(r"X-Api-Key: us_\w{37}", key)
+    assert f"-X PATCH http://s.example/api/v1/urls/CODE -H '{key}'" in text_of(page)
     headers = {"Content-Type": content_type.removeprefix("Content-Type: "), "X-Api-Key": API_KEY}  # its only key
     assert (await shortener.post(url, headers=headers, content=body)).status_code == 201
+
+
+async def test_the_examples_change_a_link_and_read_its_clicks(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, analytics: httpx.AsyncClient
+) -> None:
+    await shorten(browser, "https://example.com/", code="CODE")
+    commands = re.findall('class="command"><code>(.*?)</code>', (await browser.get("/ui/keys")).text)
+    _, change, read = (shlex.split(html.unescape(command).replace("KEY", API_KEY)) for command in commands)
+    _, _, method, url, _, key, _, content_type, _, body = change
+    headers = dict(header.split(": ") for header in (key, content_type))
+    changed = await shortener.request(method, url, headers=headers, content=body)
+    assert changed.json()["original_url"] == "https://example.com/new"
+    _, url, _, key = read
+    assert key == f"X-Api-Key: {API_KEY}"
+    assert (await analytics.get(url, headers={"X-Api-Key": API_KEY})).json()["access_count"] == 0
 
 
 async def test_usual_expiry_dates_are_suggested(browser: httpx.AsyncClient, clock: Clock) -> None:

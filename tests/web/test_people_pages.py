@@ -55,6 +55,21 @@ async def test_an_admin_invites_a_colleague_who_chooses_a_password(browser: http
     assert (await browser.post(link, data={"password": PASSWORD})).status_code == 410
 
 
+async def test_a_replaced_invitation_says_what_to_do(browser: httpx.AsyncClient, people: People) -> None:
+    replaced = await people.invite(ADMIN, ANA)
+    await people.invite(ADMIN, ANA)
+    page = await browser.get(f"/ui/invitation/{replaced}")
+    assert "If you have received a newer link, open that one." in text_of(page)
+    assert page.status_code == 410 and 'type="password"' not in page.text
+
+
+async def test_the_page_shows_when_somebody_was_last_active(browser: httpx.AsyncClient, people: People) -> None:
+    await people.invite(ADMIN, "bo@example.org")
+    await sign_in(browser, people, Role.ADMIN)
+    ana, _, bo = text_of(await browser.get("/ui/people")).partition("bo@example.org")
+    assert "signed in, last active Nov 23, 2026, 10:00" in ana and "last active" not in bo
+
+
 async def test_the_page_confirms_a_changed_role(browser: httpx.AsyncClient) -> None:
     page = await browser.post("/ui/people", data={"email": ANA, "role": "viewer"})
     assert "Saved." not in text_of(page)

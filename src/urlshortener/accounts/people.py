@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from uuid import UUID, uuid4
 
-from sqlalchemy import ColumnElement, and_, delete, exists, insert, select, update
+from sqlalchemy import ColumnElement, and_, delete, exists, func, insert, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.accounts.history import AccountChange, Action, record
@@ -201,6 +201,18 @@ class People:
         statement = select(sessions.c.person_id, sessions.c.expires_at).where(*is_valid)
         rows = await self._database.read(partial(fetch_all, statement=statement))
         return {row.person_id: row.expires_at for row in rows}
+
+    async def last_uses(self, principal: Principal) -> Mapping[UUID, datetime]:
+        """Return when each person who is signed in last used a session, by person id. Raises Forbidden.
+
+        The times can lag by up to a minute.
+        """
+        _require_admin(principal)
+        conditions = sessions.c.person_id.is_not(None), ~_IS_UNUSED, sessions.c.expires_at > self._now()
+        used_at = func.max(func.coalesce(sessions.c.last_used_at, sessions.c.started_at)).label("used_at")
+        statement = select(sessions.c.person_id, used_at).where(*conditions).group_by(sessions.c.person_id)
+        rows = await self._database.read(partial(fetch_all, statement=statement))
+        return {row.person_id: row.used_at for row in rows}
 
     async def change_role(self, principal: Principal, id_: UUID, role: Role) -> Person:
         """Change a person's role, also for their current sessions. Return the person. Raises Forbidden or NotFound."""

@@ -39,6 +39,7 @@ class UndoScope:
     author: str
     since: datetime
     admin: Principal
+    skipped: frozenset[str] = frozenset()  # the codes of links to leave unchanged
 
 
 @dataclass(frozen=True, slots=True)
@@ -251,14 +252,14 @@ class BulkUndo:
         """Return the plans for up to 50 links, in the order of the author's last action, newest first."""
         selection = ActivityFilter(scope.author, scope.since, only_latest=True)
         entries = await self._links.activity(scope.admin, selection, _LINKS_PER_STEP + 1, before)
-        codes = [entry.code for entry in entries[:_LINKS_PER_STEP]]
+        codes = [entry.code for entry in entries[:_LINKS_PER_STEP] if entry.code not in scope.skipped]
         links = await self._links.get_many(scope.admin, codes)
         histories = await self._links.histories(scope.admin, codes, _FIRST_CHANGES)
         plans, cursors, read = list[UndoPlan](), {entry.code: entry.cursor for entry in entries}, 0
         for position, entry in enumerate(entries):
             if position == _LINKS_PER_STEP or read >= _MAX_CHANGES:
                 return UndoStep(plans, cursors, entries[position - 1].cursor)
-            if entry.code in links and entry.code in histories:  # otherwise, it has just been purged
+            if entry.code in links and entry.code in histories:  # otherwise, it is skipped or has just been purged
                 history = await self._with_earlier_changes(scope, entry.code, histories[entry.code])
                 read += len(history.changes)
                 plans += filter(None, [plan_undo(links[entry.code], history, scope, self._now())])
@@ -292,7 +293,7 @@ class BulkUndo:
     async def _disable_new(
         self, admin: Principal, plans: Sequence[UndoPlan], own_hosts: OwnHosts
     ) -> Sequence[UndoPlan]:
-        """Disable new links. Return the plans of those that were skipped because they have just been deleted."""
+        """Disable new links. Return the plans of those that stay enabled because they have just been deleted."""
         if not (codes := [plan.link.code for plan in plans]):
             return []
         changed = await self._links.change_many(admin, codes, BulkChange(enabled=False), own_hosts)

@@ -25,7 +25,7 @@ from urlshortener.web.translation import local_end, local_time, translate, trans
 _MAX_LENGTH = 200  # of a value
 _MAX_LENGTH_OF_PAGE = 4_000  # of all values
 _URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own
-_OLD_AND_NEW_URL = Markup('<span class="changed-url urls">{} <span>{}</span> {} <span>{}</span></span>')
+_TWO_VALUES = Markup('<span class="changed-url urls">{} <span>{}</span> {} <span>{}</span></span>')
 _URL_PART = re.compile("^[^/]*//[^/?#]*|.[^?&#]*", re.DOTALL)  # the origin, the path, or a parameter
 _BREAK = Markup("<wbr>")  # lets a URL wrap between its parts
 _NAMES = {
@@ -61,12 +61,13 @@ def describe(
     """Return what somebody did as HTML, for example `changed the title from “Shoes” to “Boots”`.
 
     `fields` is as in LinkChange. `max_text_length` limits each value, except URLs. With `for_undo`, the current
-    URL comes first, followed by the one that will be restored.
+    value comes first, followed by the one that will be restored.
     """
+    describe_field = _preview_undo if for_undo else _describe_field
     parts = (
         _compare_urls(name, before, after, for_undo=for_undo)
         if name in URL_FIELDS and before and after
-        else _describe_field(name, before, after, zone, max_text_length)
+        else describe_field(name, before, after, zone, max_text_length)
         for name, (before, after) in fields.items()
     )
     *others, last = [translate_to_html(part) for part in parts] or [Markup()]
@@ -111,12 +112,21 @@ def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_l
     return Message("changed %(field)s from %(old)s to %(new)s", field=label, old=old, new=new)
 
 
+def _preview_undo(name: str, before: Any, after: Any, zone: tzinfo, max_text_length: int) -> Message:
+    if name not in _NAMES:
+        return _describe_field(name, before, after, zone, max_text_length)
+    empty = translate(Message("empty"))
+    earlier, current = (_format(name, value, zone, max_text_length) or empty for value in (before, after))
+    values = _TWO_VALUES.format(translate(Message("Now:")), current, translate(Message("Will be:")), earlier)
+    return Message("changed %(field)s %(urls)s", field=_NAMES[name], urls=values)
+
+
 def _compare_urls(name: str, before: str, after: str, *, for_undo: bool) -> Message:
     if for_undo:
         labels, old, new = (Message("Now:"), Message("Will be:")), after, before
     else:
         labels, old, new = (Message("Before:"), Message("After:")), before, after
-    urls = _OLD_AND_NEW_URL.format(
+    urls = _TWO_VALUES.format(
         translate(labels[0]),
         _mark_differences(old, new, "del"),
         translate(labels[1]),

@@ -46,19 +46,21 @@ class KeyPages:
             _, secret = await self._keys.create(principal, form.get("name", ""), role, end)
         except InvalidRequest as error:
             return await self._page(request, principal, form, error=error)
-        example = _example(self._public_url.of(request.scope), secret, role)
-        return await self._page(request, principal, {}, secret=secret, example=example)
+        return await self._page(request, principal, {}, secret=secret, role=role)
 
     async def _revoke(self, principal: Principal, form: Mapping[str, str]) -> Response:
         """Revoke a key after a confirmation. If the form has the field `since`, return to the undo preview."""
-        key_id, since = parse_id(form["revoke"]), form.get("since", "")
+        key_id, since, skip = parse_id(form["revoke"]), form.get("since", ""), form.get("skip", "")
         key = next((key for key in await self._keys.list(principal) if key.id == key_id), None)
-        preview_url = undo_url(key.principal_name, since) if key and since else ""
+        preview_url = undo_url(key.principal_name, since, skip) if key and since else ""
         if key and "confirmed" not in form:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
-            consequence = Message("Programs that use this key will stop working. Its links keep working.")
-            fields = {"revoke": key_id, "since": since}
+            consequence = Message(
+                "Programs that use this key will stop working. "
+                "Its links keep working, and you can undo its changes next."
+            )
+            fields = {"revoke": key_id, "since": since, "skip": skip}
             return await ask_to_confirm(KEYS, fields, question, consequence, Message("Revoke"), cancel_url=preview_url)
         await self._keys.revoke(principal, key_id)
         return redirect(preview_url or (f"{KEYS}?{urlencode({'revoked': key.principal_name})}" if key else KEYS))
@@ -70,10 +72,11 @@ class KeyPages:
         form: Mapping[str, str],
         *,
         secret: str = "",
-        example: str = "",
+        role: Role = Role.EDITOR,  # of the key in `secret`
         error: InvalidRequest | None = None,
     ) -> Response:
         origin, today = self._public_url.of(request.scope), self._now().astimezone(reader_zone(request)).date()
+        key = secret or "KEY"
         return await render(
             "keys.html",
             form={"name": "", "end": "", "role": Role.EDITOR, **form},
@@ -86,8 +89,11 @@ class KeyPages:
             today=today,
             suggested_dates={days: today + timedelta(days=days) for days in _SUGGESTED_LIFETIME_DAYS},
             origin=origin,
-            example=example,
+            is_read_only=role is Role.VIEWER,
+            example=_example(origin, key, role),
             general_example=_example(origin, "KEY", Role.EDITOR),
+            change_example=_curl(f"{origin}/api/v1/urls/CODE", key, '{"url":"https://example.com/new"}', "PATCH"),
+            clicks_example=_curl(f"{origin}/api/v1/analytics/CODE", key),
             zone=reader_zone(request),
             now=self._now(),
         )
@@ -95,12 +101,10 @@ class KeyPages:
 
 def _example(origin: str, secret: str, role: Role) -> str:
     """Return a command that creates a link with the key, or lists the links if the key may only read."""
-    command = ["curl", f"{origin}/api/v1/urls", "-H", f"X-Api-Key: {secret}"]
-    if role is not Role.VIEWER:
-        command += [
-            "-H",
-            "Content-Type: application/json",
-            "-d",
-            '{"url":"https://example.com/","title":"Example","tags":["api"]}',
-        ]
-    return shlex.join(command)
+    body = "" if role is Role.VIEWER else '{"url":"https://example.com/","title":"Example","tags":["api"]}'
+    return _curl(f"{origin}/api/v1/urls", secret, body)
+
+
+def _curl(url: str, secret: str, body: str = "", method: str = "") -> str:
+    command = ["curl", *(["-X", method] if method else []), url, "-H", f"X-Api-Key: {secret}"]
+    return shlex.join([*command, "-H", "Content-Type: application/json", "-d", body] if body else command)

@@ -69,9 +69,9 @@ class PeoplePages:
 
     async def _remove(self, principal: Principal, form: Mapping[str, str]) -> Response:
         """Remove a person after a confirmation. If the form has the field `since`, return to the undo preview."""
-        person_id, since = parse_id(form["remove"]), form.get("since", "")
+        person_id, since, skip = parse_id(form["remove"]), form.get("since", ""), form.get("skip", "")
         person = await self._find(principal, person_id)
-        preview_url = undo_url(person.email, since) if person and since else ""
+        preview_url = undo_url(person.email, since, skip) if person and since else ""
         if person and "confirmed" not in form:
             question = Message("Remove %(name)s?", name=person.email)
             is_me = person.email == principal.name
@@ -82,7 +82,7 @@ class PeoplePages:
                     "This person will lose access, even if they have an invitation. Their links will keep working."
                 )
             )
-            fields = {"remove": person_id, "since": since}
+            fields = {"remove": person_id, "since": since, "skip": skip}
             return await ask_to_confirm(
                 PEOPLE, fields, question, consequence, Message("Remove"), cancel_url=preview_url
             )
@@ -128,6 +128,7 @@ class PeoplePages:
             has_old_password=invitation and any(each.has_password for each in people if each.email == invitation.email),
             people=people,
             invitation_expiries=await self._people.invitation_expiries(principal),
+            last_uses=await self._people.last_uses(principal),
             zone=reader_zone(request),
             roles=ROLE_DESCRIPTIONS,
         )

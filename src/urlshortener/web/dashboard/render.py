@@ -225,9 +225,9 @@ def tag_url(tag: str) -> str:
     return f"{TAGS}/{quote(tag, safe='')}"
 
 
-def undo_url(name: str, since: str) -> str:
-    """The preview of undoing what a person or a key has done since a time (RFC 3339)."""
-    return f"{UNDO}?{urlencode({'name': name, 'since': since})}"
+def undo_url(name: str, since: str, skip: str = "") -> str:
+    """The preview of undoing what a person or a key has done since a time (RFC 3339). For `skip`, see UndoPage."""
+    return f"{UNDO}?{urlencode({'name': name, 'since': since} | ({'skip': skip} if skip else {}))}"
 
 
 def _activity_url(name: str) -> str:

@@ -52,7 +52,7 @@ from urlshortener.web.dashboard.people import PeoplePages
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.render import static_route, with_compression
 from urlshortener.web.dashboard.sign_in import SignIn
-from urlshortener.web.dashboard.undo_page import UndoPage
+from urlshortener.web.dashboard.undo_page import SKIP, UndoPage
 from urlshortener.web.public_url import PublicUrl
 
 
@@ -111,6 +111,7 @@ def dashboard_routes(
         sign_in.protect(ACTIVITY, activity.submit, "POST", Role.ADMIN),
         sign_in.protect(UNDO, undo.show, role=Role.ADMIN),
         sign_in.protect(UNDO, undo.submit, "POST", Role.ADMIN),
+        sign_in.protect(SKIP, undo.toggle_skipped, "POST", Role.ADMIN),
         sign_in.protect(HEALTH, HealthPage(examine).show, role=Role.ADMIN),
         sign_in.protect(ACCOUNT, account.show),
         sign_in.protect(ACCOUNT, account.submit, "POST"),

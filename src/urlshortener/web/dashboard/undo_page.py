@@ -1,30 +1,36 @@
 """The page on which admins undo everything that a person or an API key has done after a time."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from enum import Enum
-from urllib.parse import urlencode
+from urllib.parse import quote, urlencode, urlsplit
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.errors import InvalidParameter
+from urlshortener.link_key import is_link_key
 from urlshortener.links.bulk_undo import BulkUndo, UndoPlan, UndoScope, UndoStep
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.times import parse_time
+from urlshortener.web.dashboard import UNDO
 from urlshortener.web.dashboard.activity import format_change_cursor, parse_change_cursor, read_name
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
-from urlshortener.web.dashboard.forms import parse_count, read_fields
+from urlshortener.web.dashboard.forms import parse_count, read_fields, read_form
 from urlshortener.web.dashboard.render import reader_zone, redirect, render, undo_url
 from urlshortener.web.public_url import PublicUrl
 
+SKIP = f"{UNDO}/skip"
+
 _MAX_SHOWN_PLANS = 20
 _MAX_LISTED_FOR_REVIEW = 20
+_MAX_SKIPPED = 20
+_CODE_SEPARATOR = "#"  # no code contains it
 _MAX_PAUSE = timedelta(minutes=2)  # a longer one ends a burst of actions
 _ENTRIES_PER_READ, _MAX_READS = 100, 10  # to find the start of a burst
 _YEARS = range(1970, 9000)  # other years may overflow when they are converted to a time zone
@@ -79,7 +85,10 @@ class _Progress:
 
 
 class UndoPage:
-    """The query parameters `name` and `since` say whose actions are undone."""
+    """The query parameters `name` and `since` say whose actions are undone.
+
+    `skip` lists the codes of links to leave unchanged, separated by `#`.
+    """
 
     def __init__(
         self,
@@ -102,6 +111,7 @@ class UndoPage:
         if "burst" in request.query_params:
             return redirect(_url(replace(scope, since=await self._start_of_burst(scope))))
         credentials, zone = await self._credentials.find(principal, scope.author), reader_zone(request)
+        skipped_links = await self._links.get_many(principal, scope.skipped)
         if "undone" in request.query_params:
             done = _Progress.read(request.query_params.multi_items())
             links = await self._links.get_many(principal, done.review)
@@ -111,12 +121,13 @@ class UndoPage:
                 credentials=credentials,
                 done=done,
                 links=links.values(),
+                skipped_links=skipped_links.values(),
                 preview_url=_url(scope),
                 zone=zone,
             )
         cursor = parse_change_cursor(request.query_params.get("before", ""))
-        own_hosts = self._public_url.own_hosts(request.scope)
-        step = self._undo.mark_refused(await self._undo.plan_step(scope, cursor), own_hosts)
+        step = await self._undo.plan_step(replace(scope, skipped=frozenset()), cursor)  # skipped links keep their rows
+        step = self._undo.mark_refused(step, self._public_url.own_hosts(request.scope))
         shown = step.plans[: min(_count_that_fit(step, scope), _MAX_SHOWN_PLANS)]
         older = step.cursors[shown[-1].link.code] if len(shown) < len(step.plans) else step.next
         last_kept = await self._entries_before(scope.since, scope, 1)
@@ -125,6 +136,13 @@ class UndoPage:
             name=scope.author,
             credentials=credentials,
             since=scope.since,
+            skip=_format_skipped(scope),
+            skipped_codes=scope.skipped,
+            skipped_elsewhere={
+                code: skipped_links.get(code) for code in sorted(scope.skipped - {plan.link.code for plan in shown})
+            },
+            max_skipped=_MAX_SKIPPED,
+            skip_action=f"{SKIP}?{urlsplit(_url(scope, cursor)).query}",
             action=_url(scope),
             step=step,
             last_kept=last_kept,
@@ -133,10 +151,17 @@ class UndoPage:
             groups=_by_outcome(shown),
             is_first_page=cursor is None,
             has_activity=bool(step.cursors or last_kept),
-            older_url=older and f"{_url(scope)}&{urlencode({'before': format_change_cursor(older)})}",
+            older_url=older and _url(scope, older),
             describe=describe,
             zone=zone,
         )
+
+    async def toggle_skipped(self, request: Request, principal: Principal) -> Response:
+        """Return to the preview, with the link in the field `code` added to the skipped ones, or removed from them."""
+        scope, code = _read_scope(request, principal), (await read_form(request)).get("code", "")
+        cursor = parse_change_cursor(request.query_params.get("before", ""))
+        skipped = _parse_skipped(scope.skipped ^ {code})
+        return redirect(f"{_url(replace(scope, skipped=skipped), cursor)}#skip-{quote(code)}")
 
     async def _start_of_burst(self, scope: UndoScope) -> datetime:
         """Go back from `since` to the first action after a pause, or as far as _MAX_READS allows."""
@@ -195,8 +220,22 @@ def _read_scope(request: Request, principal: Principal) -> UndoScope:
         since = None
     if since is None or since.year not in _YEARS:
         raise InvalidParameter(Message("Enter a valid date and time."), "since")
-    return UndoScope(read_name(request), since.astimezone(UTC), principal)
+    skipped = _parse_skipped(request.query_params.get("skip", "").split(_CODE_SEPARATOR))
+    return UndoScope(read_name(request), since.astimezone(UTC), principal, skipped)
 
 
-def _url(scope: UndoScope) -> str:
-    return undo_url(scope.author, scope.since.isoformat())
+def _parse_skipped(codes: Iterable[str]) -> frozenset[str]:
+    """Return the codes that a link can have. Raises InvalidParameter if there are too many."""
+    skipped = frozenset(filter(is_link_key, codes))
+    if len(skipped) > _MAX_SKIPPED:
+        raise InvalidParameter(Message("At most %(max)s links can be skipped.", max=_MAX_SKIPPED), "skip")
+    return skipped
+
+
+def _format_skipped(scope: UndoScope) -> str:
+    return _CODE_SEPARATOR.join(sorted(scope.skipped))
+
+
+def _url(scope: UndoScope, before: ChangeCursor | None = None) -> str:
+    url = undo_url(scope.author, scope.since.isoformat(), _format_skipped(scope))
+    return f"{url}&{urlencode({'before': format_change_cursor(before)})}" if before else url

@@ -1,0 +1,65 @@
+"""Skipping links in the undo of recent activity, in a real browser (Chromium)."""
+
+from datetime import UTC, datetime
+from urllib.parse import urlencode
+
+import httpx
+import pytest
+from playwright.sync_api import Browser, Page, expect
+
+from tests.end_to_end.client import create_link
+from tests.end_to_end.systems import WITH_KEY, System
+from tests.end_to_end.test_dashboard import LOOKS, _check, new_page, pages_of, sign_in
+
+
+def open_preview(page: Page, system: System) -> list[str]:
+    """Create two links, and open the preview of undoing this. Return their codes."""
+    query = urlencode({"name": "admin", "since": datetime.now(UTC).isoformat()})
+    codes = [create_link(system), create_link(system)]
+    page.goto(f"{pages_of(system)}/ui/activity/undo?{query}")
+    return codes
+
+
+def is_enabled(system: System, code: str) -> bool:
+    return bool(httpx.get(f"{system.shortener}/api/v1/urls/{code}", headers=WITH_KEY, timeout=5).json()["enabled"])
+
+
+@pytest.mark.parametrize("look", LOOKS)
+def test_a_link_is_skipped_by_keyboard(chromium: Browser, system: System, look: str) -> None:
+    with new_page(chromium, **LOOKS[look]) as page:
+        sign_in(page, system)
+        skipped, other = open_preview(page, system)
+        page.get_by_label(f"Skip: {skipped}").press("Enter")
+        expect(page.get_by_label(f"Do not skip: {skipped}")).to_be_focused()
+        _check(page)
+        page.get_by_role("button", name="Undo all other changes").click()
+        expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
+        assert is_enabled(system, skipped) and not is_enabled(system, other)
+
+
+def test_a_link_stays_skipped_if_another_time_is_typed(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        code, _ = open_preview(page, system)
+        page.get_by_label(f"Skip: {code}").click()
+        expect(page.get_by_text("will not be changed")).to_be_visible()
+        page.get_by_label("Undo everything since").fill("2020-01-01T00:00")
+        expect(page.get_by_role("button", name="Undo all other changes since Jan 1, 2020")).to_be_visible()
+        expect(page.get_by_label(f"Do not skip: {code}")).to_be_visible()
+
+
+@pytest.mark.parametrize("control", ["Undo everything since", "Undo this too"])
+def test_other_actions_are_refused_while_a_link_is_being_skipped(
+    chromium: Browser, system: System, control: str
+) -> None:
+    create_link(system)  # before the period
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        code, _ = open_preview(page, system)
+        page.route("**/undo/skip?*", lambda _: None)  # holds the request
+        page.get_by_label(f"Skip: {code}").click()
+        page.locator("#plan").get_by_text(control).click()
+        expect(page.get_by_text("Your last action was ignored")).to_be_visible()
+        page.unroute("**/undo/skip?*")  # continues the request
+        expect(page.get_by_text("will not be changed")).to_be_visible()
+        assert is_enabled(system, code)
