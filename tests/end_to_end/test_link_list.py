@@ -1,4 +1,4 @@
-"""The list of links in a real browser (Chromium): keyboard, selection, campaigns and accessibility."""
+"""The list of links in a real browser (Chromium): filters, selection, actions and accessibility."""
 
 import csv
 import re
@@ -24,103 +24,6 @@ def open_list(page: Page, system: System, links: int) -> Any:
     return page.get_by_label("Links", exact=True).get_by_role("listitem")
 
 
-def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
-    with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
-        rows = open_list(page, system, 2)
-        page.keyboard.press("/")
-        expect(page.get_by_label("Search")).to_be_focused()
-        page.keyboard.press("Escape")
-        for key in "jjx":
-            page.keyboard.press(key)
-        expect(rows.nth(1).get_by_role("checkbox")).to_be_checked()
-        code = rows.nth(1).get_by_role("link").first.inner_text()
-        page.keyboard.press("c")
-        expect(rows.nth(1).get_by_role("button", name="Copy")).to_have_text("Copied")
-        assert page.evaluate("navigator.clipboard.readText()").endswith(f"/{code}")
-        page.keyboard.press("t")
-        page.keyboard.type("djx")  # in a field, keys are text
-        expect(page.get_by_label("Tag", exact=True)).to_have_value("djx")
-        page.keyboard.press("Escape")
-        page.keyboard.press("Delete")
-        expect(page.get_by_text(f"Deleted /{code}")).to_be_visible()
-        page.keyboard.press("u")
-        expect(message_about(page, "Restored")).to_be_visible()
-        page.keyboard.press("/")
-        page.keyboard.type(code)
-        expect(rows).to_have_count(1)
-        expect(page.locator("#announcement")).to_have_text("1 link")
-
-
-def test_shortcuts_work_again_after_a_tag_is_added(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        rows = open_list(page, system, 2)
-        rows.first.get_by_role("checkbox").check()
-        page.keyboard.press("t")
-        page.keyboard.type("by-keys")
-        page.keyboard.press("Enter")
-        expect(rows.first).to_contain_text("by-keys")
-        expect(rows.first).to_be_focused()
-        page.keyboard.press("Escape")
-        expect(rows.first.get_by_role("checkbox")).not_to_be_checked()
-
-
-def test_a_search_clears_the_selection_and_survives_escape(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        rows = open_list(page, system, 2)
-        code = rows.nth(1).get_by_role("link").first.inner_text()
-        page.get_by_label(f"Select {code}").check()
-        page.get_by_label("Search").fill(code)
-        expect(rows).to_have_count(1)
-        expect(page.get_by_label(f"Select {code}")).not_to_be_checked()
-        for key in ("Escape", "j", "x", "d"):
-            page.keyboard.press(key)
-        expect(message_about(page, "Disabled")).to_be_visible()
-        expect(page.get_by_label("Search")).to_have_value(code)
-        page.keyboard.press("g")  # "Select again"
-        expect(page.get_by_label(f"Select {code}")).to_be_checked()
-        page.keyboard.press("r")
-        expect(message_about(page, "Enabled")).to_be_visible()
-
-
-@pytest.mark.parametrize("uses_mouse", [False, True])
-def test_enter_opens_the_link_that_has_the_focus(chromium: Browser, system: System, uses_mouse: bool) -> None:
-    with new_page(chromium) as page:
-        row = open_list(page, system, 1).first
-        code = row.get_by_role("link").first.inner_text()
-        if uses_mouse:
-            row.get_by_role("checkbox").check()
-        else:
-            page.keyboard.press("Escape")
-            page.keyboard.press("j")
-        page.keyboard.press("Enter")
-        page.wait_for_url(f"**/ui/links/{code}")
-
-
-@pytest.mark.parametrize("is_tagged", [True, False])
-def test_the_tag_of_a_similar_link_follows_its_campaign(chromium: Browser, system: System, is_tagged: bool) -> None:
-    tags = ["banner", "autumn"] if is_tagged else ["banner"]
-    code = create_link(system, "https://example.com/?utm_campaign=autumn", tags=tags)
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/links/{code}")
-        page.get_by_role("button", name="More actions").click()
-        page.get_by_role("link", name="Create a similar link").click()
-        page.locator(".shorten").get_by_label("Campaign name").fill("winter")
-        page.keyboard.press("Enter")
-        page.get_by_role("link", name="Clicks and settings").click()
-        expect(page.locator("main .tag")).to_have_text(["banner", "winter"] if is_tagged else ["banner"])
-
-
-def test_another_spelling_of_a_campaign_source_is_pointed_out(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        shorten(page, "https://example.com/?utm_source=mastodon")
-        page.get_by_text("Campaign (UTM)").click()
-        for typed, count in (("Mastodon", 1), ("mastodon", 0)):
-            page.get_by_label("Campaign source").fill(typed)
-            expect(page.get_by_text("Other links use “mastodon”.")).to_have_count(count)
-
-
 def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: System) -> None:
     search_after_swap = """document.addEventListener("htmx:afterSwap", () => queueMicrotask(() => {
         const search = document.getElementById("search");
@@ -140,74 +43,6 @@ def test_a_long_url_in_the_filter_fits_on_a_phone(chromium: Browser, system: Sys
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?target=https://example.com/{'a' * 100}")
         _check(page)
-
-
-def test_the_browser_submits_all_parts_of_a_long_table(chromium: Browser, system: System) -> None:
-    content = "".join(f"https://example.com/{n}\n" for n in range(2_001)).encode()
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/import")
-        page.get_by_label("Or choose a CSV file").set_input_files(
-            {"name": "links.csv", "mimeType": "text/csv", "buffer": content}
-        )
-        page.get_by_role("button", name="Check the links").click()
-        page.get_by_role("button", name="Create 2,001 links").click()
-        expect(page.get_by_role("heading", name="2,001 links created")).to_be_visible(timeout=60_000)
-        page.reload()  # the address is that of the result
-        expect(page.get_by_role("heading", name="2,001 links created")).to_be_visible()
-
-
-def test_the_keyboard_shortcuts_are_listed_and_can_be_switched_off(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        open_list(page, system, 1)
-        page.get_by_label("Shorten a link").press_sequentially("a/?")
-        expect(page.get_by_label("Shorten a link")).to_have_value("a/?")
-        page.get_by_label("Shorten a link").clear()
-        page.keyboard.press("?")
-        expect(page.get_by_role("dialog", name="Keyboard shortcuts")).to_be_visible()
-        _check(page)
-        page.get_by_label("Use these shortcuts").uncheck()
-        page.keyboard.press("Escape")
-        page.get_by_label("Shorten a link").blur()
-        page.keyboard.press("n")
-        expect(page.get_by_label("Shorten a link")).not_to_be_focused()
-        page.reload()
-        expect(page.get_by_label("Shorten a link")).to_be_focused()
-        page.get_by_label("Shorten a link").blur()
-        page.keyboard.press("?")
-        expect(page.get_by_role("dialog")).to_be_hidden()
-
-
-def test_a_campaign_is_added_to_the_target_and_offered_again(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.get_by_text("Campaign (UTM)").click()
-        page.get_by_label("Campaign source").fill("news & more")
-        page.get_by_label("Campaign name").fill("spring")
-        page.get_by_label("Shorten a link").fill("https://example.com/?a=%20#top")
-        shown = page.get_by_text("The short link will lead to").locator("b").inner_text()
-        page.keyboard.press("Enter")
-        expect(page.get_by_label("New link")).to_contain_text(f"leads to {shown}")
-        assert shown == "https://example.com/?a=%20&utm_source=news%20%26%20more&utm_campaign=spring#top"
-        page.get_by_label("Shorten a link").fill(TARGET)
-        page.get_by_text("Campaign (UTM)").click()
-        page.get_by_role("button", name="news & more · spring").click()
-        expect(page.get_by_label("Campaign source")).to_have_value("news & more")
-        expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
-
-
-def test_the_url_field_is_marked_only_after_an_error(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        open_list(page, system, 1)
-        url = page.get_by_label("Shorten a link")
-        usual = page.get_by_label("Search").evaluate("field => getComputedStyle(field).borderColor")
-        url.blur()
-        expect(url).to_have_css("border-color", usual)
-        url.fill("not a URL")
-        page.keyboard.press("Enter")
-        expect(url).to_have_attribute("aria-invalid", "true")
-        url.blur()
-        expect(url).not_to_have_css("border-color", usual)
 
 
 def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browser, system: System) -> None:
@@ -262,39 +97,6 @@ def test_the_selection_can_be_cleared(chromium: Browser, system: System) -> None
         page.get_by_role("button", name="Select none").click()
         expect(page.locator("#links :checked")).to_have_count(0)
         expect(rows.first.get_by_role("checkbox")).to_be_focused()
-
-
-def test_a_shortcut_presses_a_button_that_is_folded(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        open_list(page, system, 2).first.get_by_role("checkbox").check()
-        expect(page.get_by_role("button", name="Print QR codes")).to_be_hidden()
-        page.keyboard.press("p")
-        expect(page.get_by_role("img", name="QR code of")).to_have_count(1)
-
-
-def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        open_list(page, system, 1).first.get_by_role("checkbox").check()
-        page.get_by_label("Tag", exact=True).fill("not wanted")
-        page.get_by_text("More actions").click()
-        page.locator("#selected").get_by_label("Valid until").fill("2099-01-01")
-        page.locator("#selected").get_by_label("Valid until").press("Enter")
-        expect(message_about(page, "Changed the expiry date of")).to_be_visible()
-
-
-def test_going_back_from_unsaved_settings_can_be_cancelled(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        open_list(page, system, 1).first.get_by_role("link", name="Edit").click()
-        page.get_by_label("Note").fill("Not saved")
-        url = page.url
-        with page.expect_event("dialog") as question:
-            page.evaluate("setTimeout(() => history.back())")
-        question.value.dismiss()
-        expect(page).to_have_url(url)
-        expect(page.get_by_label("Note")).to_have_value("Not saved")
-        page.once("dialog", lambda dialog: dialog.accept())
-        page.evaluate("setTimeout(() => history.back())")
-        expect(page.get_by_label("Shorten a link")).to_have_value("")
 
 
 def test_going_back_from_a_confirmation_shows_the_list(chromium: Browser, system: System) -> None:
@@ -376,13 +178,6 @@ def test_the_list_is_filtered_by_a_typed_tag(chromium: Browser, system: System) 
         expect(page).to_have_url(re.compile(r"tag=Typed\+Tag"))
 
 
-def test_a_shortcut_unfolds_its_field_in_a_narrow_window(chromium: Browser, system: System) -> None:
-    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
-        open_list(page, system, 1).first.get_by_role("checkbox").check()
-        page.keyboard.press("t")
-        expect(page.get_by_label("Tag", exact=True)).to_be_focused()
-
-
 def test_the_list_is_filtered_when_a_date_is_chosen(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 1)
@@ -440,67 +235,6 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
             _check(page)
 
 
-def test_keys_select_the_focused_link_if_none_is_selected(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        box = open_list(page, system, 2).first.get_by_role("checkbox")
-        for key in ("/", "ArrowDown", "Delete"):
-            page.keyboard.press(key)
-        expect(box).to_be_checked()  # but the link is not deleted
-        page.keyboard.press("x")
-        expect(box).not_to_be_checked()
-        page.keyboard.type("tads")
-        expect(page.get_by_label("Tag", exact=True)).to_have_value("ads")
-        expect(page.locator(".links :checked")).to_have_count(1)
-
-
-def test_a_link_is_disabled_and_enabled_at_the_top_of_its_page(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        open_list(page, system, 1).first.get_by_role("link").first.click()
-        page.get_by_role("link", name="History").click()
-        expect(page.get_by_text("created the link")).to_be_visible()
-        page.get_by_role("button", name="More actions").click()
-        page.get_by_role("button", name="Disable").click()
-        expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
-        page.get_by_role("button", name="Enable").click()
-        expect(page.get_by_text("enabled the link")).to_be_visible()
-
-
-def test_the_second_click_of_a_double_click_is_ignored_after_the_response(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        open_list(page, system, 1).first.get_by_role("link").first.click()
-        page.get_by_role("button", name="More actions", exact=True).click()
-        page.get_by_role("button", name="Disable").click()
-        expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
-        page.get_by_title("Other periods").hover()
-        page.mouse.down(click_count=2)
-        page.mouse.up(click_count=2)
-        expect(page.get_by_role("link", name="Last week")).to_be_hidden()
-        page.get_by_title("Other periods").click()
-        expect(page.get_by_role("link", name="Last week")).to_be_visible()
-
-
-def test_the_heading_gets_the_focus_after_a_link_is_disabled(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        open_list(page, system, 1).first.get_by_role("link").first.click()
-        expect(page.get_by_role("heading", level=1)).to_be_focused()
-        page.get_by_role("button", name="More actions").click()
-        page.get_by_role("button", name="Disable").press("Enter")
-        expect(page.get_by_role("heading", level=1, name="disabled")).to_be_focused()
-
-
-def test_the_keyboard_returns_to_the_same_row_after_an_action(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        rows = open_list(page, system, 3)
-        for key in ("Escape", *"jjjxd"):
-            page.keyboard.press(key)
-        expect(message_about(page, "Disabled")).to_be_visible()
-        page.keyboard.press("j")
-        expect(rows.nth(2).get_by_role("link").first).to_be_focused()
-        for key in ("/", "ArrowDown"):
-            page.keyboard.press(key)
-        expect(rows.first.get_by_role("link").first).to_be_focused()
-
-
 @pytest.mark.parametrize("look", LOOKS)
 def test_the_list_keeps_its_position_after_an_action(chromium: Browser, system: System, look: str) -> None:
     codes = [create_link(system) for _ in range(26)]
@@ -530,48 +264,6 @@ def test_the_list_keeps_its_position_after_an_action(chromium: Browser, system: 
         expect(page.get_by_role("heading", level=1)).to_be_in_viewport()
 
 
-def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, system: System) -> None:
-    code = create_link(system, "https://old.example/")
-    with new_page(chromium) as page:
-        assert page.request.patch(f"{system.shortener}/api/v1/urls/{code}", data={"url": TARGET}, headers=WITH_KEY).ok
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=history")
-        restore, field = page.get_by_role("link", name="Restore the old target"), page.get_by_label("Target URL")
-        restore.click()
-        expect(field).to_have_value("https://old.example/")
-        page.get_by_role("link", name="Settings", exact=True).click()
-        expect(field).to_have_value(TARGET)
-        page.get_by_role("link", name="History").click()
-        restore.click()
-        page.get_by_role("button", name="Save").click()
-        expect(page.get_by_text("leads to https://old.example/", exact=True)).to_be_visible()
-        field.fill("https://typo.example/")
-        page.once("dialog", lambda question: question.accept())
-        restore.click()
-        expect(field).to_have_value(TARGET)
-
-
-def test_phones_show_less_common_periods_on_request(chromium: Browser, system: System) -> None:
-    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/links/{create_link(system)}")
-        year = page.get_by_role("link", name="12 months", exact=True)
-        expect(year).to_be_hidden()
-        page.get_by_title("Other periods").click()
-        year.click()
-        expect(page.get_by_title("Other periods")).to_have_text("12 months")
-
-
-def test_after_an_action_the_keys_move_on_from_the_focused_row(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        rows = open_list(page, system, 3)
-        for key in "xd":
-            rows.nth(1).get_by_role("link").first.press(key)
-        expect(rows.nth(1)).to_be_focused()
-        page.keyboard.press("k")
-        expect(rows.first.get_by_role("link").first).to_be_focused()
-
-
 def test_the_row_keeps_the_focus_after_an_action_at_the_top_of_the_page(chromium: Browser, system: System) -> None:
     code = create_link(system)
     with new_page(chromium, viewport={"width": 1200, "height": 1200}) as page:
@@ -580,24 +272,6 @@ def test_the_row_keeps_the_focus_after_an_action_at_the_top_of_the_page(chromium
         assert page.evaluate("scrollY") == 0
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_role("listitem").filter(has_text=code)).to_be_focused()
-
-
-def test_a_new_link_is_copied_if_the_browser_refuses_to_copy_later(chromium: Browser, system: System) -> None:
-    """WebKit refuses both of the usual ways to copy once the response has arrived."""
-    with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
-        page.add_init_script(
-            "Clipboard.prototype.writeText = () => Promise.reject(); document.execCommand = () => false"
-        )
-        sign_in(page, system)
-        code = shorten(page)
-        expect(page.get_by_label("New link").get_by_role("button")).to_have_text("Copied")
-        with page.expect_request(lambda request: request.method == "POST") as first:
-            for text in ("", "invalid"):
-                page.get_by_label("Shorten a link").fill(text)
-                page.keyboard.press("Enter")
-        assert "url=invalid" in str(first.value.post_data), "a second Enter must not send the empty form"
-        expect(page.get_by_label("Shorten a link")).to_have_attribute("aria-invalid", "true")
-        assert page.evaluate("navigator.clipboard.readText()").endswith(f"/{code}"), "an error must not clear it"
 
 
 @pytest.mark.parametrize("has_scripts", [True, False])
@@ -619,15 +293,6 @@ def test_undo_enables_only_the_links_that_were_just_disabled(
         expect(page.get_by_role("listitem").filter(has_text=working)).not_to_contain_text("disabled")
         if has_scripts:  # the URL can be shared without the message
             expect(page).to_have_url(re.compile("/ui$"))
-
-
-def test_arrow_keys_move_through_the_list(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        rows = open_list(page, system, 3)
-        page.get_by_label("Search").focus()
-        for key in ("ArrowDown", "ArrowDown", "ArrowDown", "ArrowUp"):
-            page.keyboard.press(key)
-        expect(rows.nth(1).get_by_role("link").first).to_be_focused()
 
 
 def test_only_actions_that_change_the_selected_links_are_offered(chromium: Browser, system: System) -> None:
@@ -681,65 +346,18 @@ def test_after_editing_a_link_the_list_returns_to_its_row(chromium: Browser, sys
         expect(page.locator(":focus")).to_be_in_viewport()
 
 
-def test_escape_leaves_a_field_of_the_settings_and_then_returns_to_the_list(chromium: Browser, system: System) -> None:
-    code = create_link(system)
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui?q={code}")
-        page.locator(".name > a").first.press("e")
-        expect(page.get_by_label("Target URL")).to_be_focused()
-        page.keyboard.press("Escape")
-        expect(page.get_by_label("Target URL")).not_to_be_focused()
-        page.keyboard.press("Escape")
-        expect(page).to_have_url(re.compile(f"q={code}"))
-        expect(page.locator(".name > a").first).to_be_focused()
-
-
-def test_a_phone_shows_the_graph_and_the_last_click_of_each_link(chromium: Browser, system: System) -> None:
+def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, system: System) -> None:
     code = create_link(system, title="A long title " * 5, tags=["newsletter"])
     follow_links(system, [code])
     wait_until(lambda: access_count(system, code) == 1, "the click is counted", within_seconds=30)
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?q={code}")
-        for part in (".name > a", ".clicks", ".trend svg", ".last"):
+        for part in (".name > a", ".clicks", ".trend svg", ".target", ".title", ".tag"):
             expect(page.locator(f".links {part}")).to_be_in_viewport(ratio=1)
-
-
-def test_a_suggested_name_is_accepted_with_one_click(chromium: Browser, system: System) -> None:
-    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
-        sign_in(page, system)
-        page.get_by_label("Shorten a link").fill("https://example.com/party")
-        page.get_by_placeholder("optional name").fill("Summer Party")
-        page.keyboard.press("Enter")
-        page.get_by_role("button", name="Use /summer-party").click()
-        expect(page.get_by_label("New link")).to_contain_text("/summer-party")
-
-
-def test_a_link_can_be_shared_if_the_browser_supports_it(chromium: Browser, system: System) -> None:
-    code = create_link(system)
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/links/{code}")
-        expect(page.get_by_role("button", name="Copy http")).to_be_visible()
-        expect(page.get_by_role("button", name="Share")).to_be_hidden()  # Chromium on Linux cannot share
-        page.add_init_script("navigator.share = async ({ url }) => { window.shared = url; }")
-        page.reload()
-        page.get_by_role("button", name="Share").click()
-        assert page.evaluate("window.shared") == page.get_by_role("link", name=code).get_attribute("href")
-
-
-def test_a_corrected_import_shows_its_result_from_the_top(chromium: Browser, system: System) -> None:
-    with new_page(chromium, viewport={"width": 360, "height": 640}) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/import")
-        page.locator("#table").fill("\n".join(["url", *(f"{TARGET}{number}" for number in range(11)), "wrong"]))
-        page.locator("form:has(#table) button").first.click()
-        expect(page.locator(".cells .error")).to_be_visible()
-        page.get_by_label("Target URL, row 13").fill(TARGET)
-        expect(page.locator(".cells .error")).to_be_hidden()
-        page.get_by_role("button", name="Create 12 links").click()
-        expect(page.get_by_role("heading", name="12 links created")).to_be_in_viewport()
+        page.get_by_text("Filter and sort").click()
+        page.get_by_label("Order").select_option("Last click")
+        expect(page.locator(".links .last")).to_be_visible()
 
 
 def test_tag_fields_also_suggest_tags_that_are_not_on_the_page(chromium: Browser, system: System) -> None:
@@ -753,10 +371,3 @@ def test_tag_fields_also_suggest_tags_that_are_not_on_the_page(chromium: Browser
         page.get_by_text("Filter and sort").click()
         page.get_by_label("Filter by tag").focus()
         expect(suggestion).to_have_count(1)
-
-
-def test_the_list_of_shortcuts_opens_at_its_heading_in_a_short_window(chromium: Browser, system: System) -> None:
-    with new_page(chromium, viewport={"width": 1200, "height": 400}) as page:
-        open_list(page, system, 1)
-        page.keyboard.press("?")
-        expect(page.get_by_role("dialog").get_by_role("heading").first).to_be_in_viewport()

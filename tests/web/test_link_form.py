@@ -176,11 +176,11 @@ async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(
     url = "https://example.com/?utm_source=radio"
     change = Change(url, end, False, "Radio", "For\nQ1", ("a",), start, "https://example.org/", "merge", True)
     old = await links.service.update(ADMIN, "bgas", change, NO_HOSTS)
-    page = await browser.get(follow(await browser.get("/ui/links/bgas?tab=settings"), "Use another name…"))
-    assert "New name for /bgas" in text_of(page) and 'name="replaces" value="bgas"' in page.text
+    page = await browser.get(follow(await browser.get("/ui/links/bgas?tab=settings"), "Duplicate with a new name…"))
+    assert "Duplicate /bgas with a new name" in text_of(page) and 'name="replaces" value="bgas"' in page.text
     assert f"Target: {url}" in text_of(page)
     taken = text_of(await browser.post("/ui", data={"replaces": "bgas", "code": "bgas"}))
-    assert "New name for /bgas" in taken and "already leads to" in taken
+    assert "Duplicate /bgas with a new name" in taken and "already leads to" in taken
 
     created = await browser.post("/ui", data={"replaces": "bgas", "code": "bags"}, follow_redirects=True)
     new = await links.service.get(ADMIN, "bags")
@@ -189,6 +189,7 @@ async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(
     assert re.search("The old link /bgas still exists.* no longer count for its tags. Delete /bgas", text_of(created))
     await browser.post("/ui/links/bgas", data={"delete": "yes"})
     assert "The old link" not in (await browser.get(created.url)).text
+    assert follow(created, "Choose another name") == "/ui?rename=bags"
     clock.advance(hours=2)
     assert "This link has expired." in text_of(await browser.post("/ui", data={"replaces": "bags", "code": "sacks"}))
 

@@ -1,0 +1,215 @@
+"""Keyboard shortcuts and arrow keys in a real browser (Chromium)."""
+
+import re
+
+import pytest
+from playwright.sync_api import Browser, expect
+
+from tests.end_to_end.client import create_link
+from tests.end_to_end.systems import System
+from tests.end_to_end.test_dashboard import LOOKS, _check, message_about, new_page, pages_of, sign_in
+from tests.end_to_end.test_link_list import open_list
+
+
+def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
+    with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
+        rows = open_list(page, system, 2)
+        page.keyboard.press("/")
+        expect(page.get_by_label("Search")).to_be_focused()
+        page.keyboard.press("Escape")
+        for key in "jjx":
+            page.keyboard.press(key)
+        expect(rows.nth(1).get_by_role("checkbox")).to_be_checked()
+        code = rows.nth(1).get_by_role("link").first.inner_text()
+        page.keyboard.press("c")
+        expect(rows.nth(1).get_by_role("button", name="Copy")).to_have_text("Copied")
+        assert page.evaluate("navigator.clipboard.readText()").endswith(f"/{code}")
+        page.keyboard.press("t")
+        page.keyboard.type("djx")  # in a field, keys are text
+        expect(page.get_by_label("Tag", exact=True)).to_have_value("djx")
+        page.keyboard.press("Escape")
+        page.keyboard.press("Delete")
+        expect(page.get_by_text(f"Deleted /{code}")).to_be_visible()
+        page.keyboard.press("u")
+        expect(message_about(page, "Restored")).to_be_visible()
+        page.keyboard.press("/")
+        page.keyboard.type(code)
+        expect(rows).to_have_count(1)
+        expect(page.locator("#announcement")).to_have_text("1 link")
+
+
+def test_shortcuts_work_again_after_a_tag_is_added(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 2)
+        rows.first.get_by_role("checkbox").check()
+        page.keyboard.press("t")
+        page.keyboard.type("by-keys")
+        page.keyboard.press("Enter")
+        expect(rows.first).to_contain_text("by-keys")
+        expect(rows.first).to_be_focused()
+        page.keyboard.press("Escape")
+        expect(rows.first.get_by_role("checkbox")).not_to_be_checked()
+
+
+def test_a_search_clears_the_selection_and_survives_escape(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 2)
+        code = rows.nth(1).get_by_role("link").first.inner_text()
+        page.get_by_label(f"Select {code}").check()
+        page.get_by_label("Search").fill(code)
+        expect(rows).to_have_count(1)
+        expect(page.get_by_label(f"Select {code}")).not_to_be_checked()
+        for key in ("Escape", "j", "x", "d"):
+            page.keyboard.press(key)
+        expect(message_about(page, "Disabled")).to_be_visible()
+        expect(page.get_by_label("Search")).to_have_value(code)
+        page.keyboard.press("g")  # "Select again"
+        expect(page.get_by_label(f"Select {code}")).to_be_checked()
+        page.keyboard.press("r")
+        expect(message_about(page, "Enabled")).to_be_visible()
+
+
+@pytest.mark.parametrize("uses_mouse", [False, True])
+def test_enter_opens_the_link_that_has_the_focus(chromium: Browser, system: System, uses_mouse: bool) -> None:
+    with new_page(chromium) as page:
+        row = open_list(page, system, 1).first
+        code = row.get_by_role("link").first.inner_text()
+        if uses_mouse:
+            row.get_by_role("checkbox").check()
+        else:
+            page.keyboard.press("Escape")
+            page.keyboard.press("j")
+        page.keyboard.press("Enter")
+        page.wait_for_url(f"**/ui/links/{code}")
+
+
+def test_the_keyboard_shortcuts_are_listed_and_can_be_switched_off(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1)
+        page.get_by_label("Shorten a link").press_sequentially("a/?")
+        expect(page.get_by_label("Shorten a link")).to_have_value("a/?")
+        page.get_by_label("Shorten a link").clear()
+        page.keyboard.press("?")
+        expect(page.get_by_role("dialog", name="Keyboard shortcuts")).to_be_visible()
+        _check(page)
+        page.get_by_label("Use these shortcuts").uncheck()
+        page.keyboard.press("Escape")
+        page.get_by_label("Shorten a link").blur()
+        page.keyboard.press("n")
+        expect(page.get_by_label("Shorten a link")).not_to_be_focused()
+        page.reload()
+        expect(page.get_by_label("Shorten a link")).to_be_focused()
+        page.get_by_label("Shorten a link").blur()
+        page.keyboard.press("?")
+        expect(page.get_by_role("dialog")).to_be_hidden()
+
+
+def test_a_shortcut_presses_a_button_that_is_folded(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 2).first.get_by_role("checkbox").check()
+        expect(page.get_by_role("button", name="Print QR codes")).to_be_hidden()
+        page.keyboard.press("p")
+        expect(page.get_by_role("img", name="QR code of")).to_have_count(1)
+
+
+def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("checkbox").check()
+        page.get_by_label("Tag", exact=True).fill("not wanted")
+        page.get_by_text("More actions").click()
+        page.locator("#selected").get_by_label("Valid until").fill("2099-01-01")
+        page.locator("#selected").get_by_label("Valid until").press("Enter")
+        expect(message_about(page, "Changed the expiry date of")).to_be_visible()
+
+
+def test_a_shortcut_unfolds_its_field_in_a_narrow_window(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        open_list(page, system, 1).first.get_by_role("checkbox").check()
+        page.keyboard.press("t")
+        expect(page.get_by_label("Tag", exact=True)).to_be_focused()
+
+
+def test_keys_select_the_focused_link_if_none_is_selected(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        box = open_list(page, system, 2).first.get_by_role("checkbox")
+        for key in ("/", "ArrowDown", "Delete"):
+            page.keyboard.press(key)
+        expect(box).to_be_checked()  # but the link is not deleted
+        page.keyboard.press("x")
+        expect(box).not_to_be_checked()
+        page.keyboard.type("tads")
+        expect(page.get_by_label("Tag", exact=True)).to_have_value("ads")
+        expect(page.locator(".links :checked")).to_have_count(1)
+
+
+def test_the_keyboard_returns_to_the_same_row_after_an_action(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 3)
+        for key in ("Escape", *"jjjxd"):
+            page.keyboard.press(key)
+        expect(message_about(page, "Disabled")).to_be_visible()
+        page.keyboard.press("j")
+        expect(rows.nth(2).get_by_role("link").first).to_be_focused()
+        for key in ("/", "ArrowDown"):
+            page.keyboard.press(key)
+        expect(rows.first.get_by_role("link").first).to_be_focused()
+
+
+def test_after_an_action_the_keys_move_on_from_the_focused_row(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 3)
+        for key in "xd":
+            rows.nth(1).get_by_role("link").first.press(key)
+        expect(rows.nth(1)).to_be_focused()
+        page.keyboard.press("k")
+        expect(rows.first.get_by_role("link").first).to_be_focused()
+
+
+def test_arrow_keys_move_through_the_list(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 3)
+        page.get_by_label("Search").focus()
+        for key in ("ArrowDown", "ArrowDown", "ArrowDown", "ArrowUp"):
+            page.keyboard.press(key)
+        expect(rows.nth(1).get_by_role("link").first).to_be_focused()
+
+
+def test_arrow_keys_move_through_an_open_menu(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        button = page.get_by_label(f"More actions: {code}")
+        button.press("Enter")
+        for key, item in (
+            ("ArrowUp", "Delete"),
+            ("ArrowUp", "Disable"),  # "Enable" is hidden
+            ("End", "Delete"),
+            ("ArrowDown", "Edit"),
+            ("ArrowDown", "QR code"),
+            ("Home", "Edit"),
+        ):
+            page.keyboard.press(key)
+            expect(page.locator("#row-menu :focus")).to_have_text(item)
+        page.keyboard.press("Escape")
+        expect(button).to_be_focused()
+
+
+def test_escape_leaves_a_field_of_the_settings_and_then_returns_to_the_list(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?q={code}")
+        page.locator(".name > a").first.press("e")
+        expect(page.get_by_label("Target URL")).to_be_focused()
+        page.keyboard.press("Escape")
+        expect(page.get_by_label("Target URL")).not_to_be_focused()
+        page.keyboard.press("Escape")
+        expect(page).to_have_url(re.compile(f"q={code}"))
+        expect(page.locator(".name > a").first).to_be_focused()
+
+
+def test_the_list_of_shortcuts_opens_at_its_heading_in_a_short_window(chromium: Browser, system: System) -> None:
+    with new_page(chromium, viewport={"width": 1200, "height": 400}) as page:
+        open_list(page, system, 1)
+        page.keyboard.press("?")
+        expect(page.get_by_role("dialog").get_by_role("heading").first).to_be_in_viewport()

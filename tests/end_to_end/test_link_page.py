@@ -1,0 +1,103 @@
+"""The page of a link in a real browser (Chromium): its actions and settings."""
+
+from playwright.sync_api import Browser, expect
+
+from tests.end_to_end.client import create_link
+from tests.end_to_end.systems import WITH_KEY, System
+from tests.end_to_end.test_dashboard import LOOKS, TARGET, new_page, pages_of, sign_in
+from tests.end_to_end.test_link_list import open_list
+
+
+def test_going_back_from_unsaved_settings_can_be_cancelled(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link", name="Edit").click()
+        page.get_by_label("Note").fill("Not saved")
+        url = page.url
+        with page.expect_event("dialog") as question:
+            page.evaluate("setTimeout(() => history.back())")
+        question.value.dismiss()
+        expect(page).to_have_url(url)
+        expect(page.get_by_label("Note")).to_have_value("Not saved")
+        page.once("dialog", lambda dialog: dialog.accept())
+        page.evaluate("setTimeout(() => history.back())")
+        expect(page.get_by_label("Shorten a link")).to_have_value("")
+
+
+def test_a_link_is_disabled_and_enabled_at_the_top_of_its_page(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link").first.click()
+        page.get_by_role("link", name="History").click()
+        expect(page.get_by_text("created the link")).to_be_visible()
+        page.get_by_role("button", name="More actions").click()
+        page.get_by_role("button", name="Disable").click()
+        expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
+        page.get_by_role("button", name="Enable").click()
+        expect(page.get_by_text("enabled the link")).to_be_visible()
+
+
+def test_the_second_click_of_a_double_click_is_ignored_after_the_response(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link").first.click()
+        page.get_by_role("button", name="More actions", exact=True).click()
+        page.get_by_role("button", name="Disable").click()
+        expect(page.get_by_role("heading", level=1)).to_contain_text("disabled")
+        page.get_by_title("Other periods").hover()
+        page.mouse.down(click_count=2)
+        page.mouse.up(click_count=2)
+        expect(page.get_by_role("link", name="Last week")).to_be_hidden()
+        page.get_by_title("Other periods").click()
+        expect(page.get_by_role("link", name="Last week")).to_be_visible()
+
+
+def test_the_heading_gets_the_focus_after_a_link_is_disabled(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link").first.click()
+        expect(page.get_by_role("heading", level=1)).to_be_focused()
+        page.get_by_role("button", name="More actions").click()
+        page.get_by_role("button", name="Disable").press("Enter")
+        expect(page.get_by_role("heading", level=1, name="disabled")).to_be_focused()
+
+
+def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://old.example/")
+    with new_page(chromium) as page:
+        assert page.request.patch(f"{system.shortener}/api/v1/urls/{code}", data={"url": TARGET}, headers=WITH_KEY).ok
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=history")
+        restore, field = page.get_by_role("link", name="Restore the old target"), page.get_by_label("Target URL")
+        restore.click()
+        expect(field).to_have_value("https://old.example/")
+        page.get_by_role("link", name="Settings", exact=True).click()
+        expect(field).to_have_value(TARGET)
+        page.get_by_role("link", name="History").click()
+        restore.click()
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_text("leads to https://old.example/", exact=True)).to_be_visible()
+        field.fill("https://typo.example/")
+        page.once("dialog", lambda question: question.accept())
+        restore.click()
+        expect(field).to_have_value(TARGET)
+
+
+def test_phones_show_less_common_periods_on_request(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{create_link(system)}")
+        year = page.get_by_role("link", name="12 months", exact=True)
+        expect(year).to_be_hidden()
+        page.get_by_title("Other periods").click()
+        year.click()
+        expect(page.get_by_title("Other periods")).to_have_text("12 months")
+
+
+def test_a_link_can_be_shared_if_the_browser_supports_it(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        expect(page.get_by_role("button", name="Copy http")).to_be_visible()
+        expect(page.get_by_role("button", name="Share")).to_be_hidden()  # Chromium on Linux cannot share
+        page.add_init_script("navigator.share = async ({ url }) => { window.shared = url; }")
+        page.reload()
+        page.get_by_role("button", name="Share").click()
+        assert page.evaluate("window.shared") == page.get_by_role("link", name=code).get_attribute("href")

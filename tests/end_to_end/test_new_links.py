@@ -1,0 +1,133 @@
+"""Creating and importing links in a real browser (Chromium)."""
+
+import pytest
+from playwright.sync_api import Browser, expect
+
+from tests.end_to_end.client import create_link
+from tests.end_to_end.systems import System
+from tests.end_to_end.test_dashboard import LOOKS, TARGET, new_page, pages_of, shorten, sign_in
+from tests.end_to_end.test_link_list import open_list
+
+
+@pytest.mark.parametrize("is_tagged", [True, False])
+def test_the_tag_of_a_similar_link_follows_its_campaign(chromium: Browser, system: System, is_tagged: bool) -> None:
+    tags = ["banner", "autumn"] if is_tagged else ["banner"]
+    code = create_link(system, "https://example.com/?utm_campaign=autumn", tags=tags)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.get_by_role("button", name="More actions").click()
+        page.get_by_role("link", name="Create a similar link").click()
+        page.locator(".shorten").get_by_label("Campaign name").fill("winter")
+        page.keyboard.press("Enter")
+        page.get_by_role("link", name="Clicks and settings").click()
+        expect(page.locator("main .tag")).to_have_text(["banner", "winter"] if is_tagged else ["banner"])
+
+
+def test_another_spelling_of_a_campaign_source_is_pointed_out(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        shorten(page, "https://example.com/?utm_source=mastodon")
+        page.get_by_text("Campaign (UTM)").click()
+        for typed, count in (("Mastodon", 1), ("mastodon", 0)):
+            page.get_by_label("Campaign source").fill(typed)
+            expect(page.get_by_text("Other links use “mastodon”.")).to_have_count(count)
+
+
+def test_the_browser_submits_all_parts_of_a_long_table(chromium: Browser, system: System) -> None:
+    content = "".join(f"https://example.com/{n}\n" for n in range(2_001)).encode()
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.get_by_label("Or choose a CSV file").set_input_files(
+            {"name": "links.csv", "mimeType": "text/csv", "buffer": content}
+        )
+        page.get_by_role("button", name="Check the links").click()
+        page.get_by_role("button", name="Create 2,001 links").click()
+        expect(page.get_by_role("heading", name="2,001 links created")).to_be_visible(timeout=60_000)
+        page.reload()  # the address is that of the result
+        expect(page.get_by_role("heading", name="2,001 links created")).to_be_visible()
+
+
+def test_a_campaign_is_added_to_the_target_and_offered_again(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_text("Campaign (UTM)").click()
+        page.get_by_label("Campaign source").fill("news & more")
+        page.get_by_label("Campaign name").fill("spring")
+        page.get_by_label("Shorten a link").fill("https://example.com/?a=%20#top")
+        shown = page.get_by_text("The short link will lead to").locator("b").inner_text()
+        page.keyboard.press("Enter")
+        expect(page.get_by_label("New link")).to_contain_text(f"leads to {shown}")
+        assert shown == "https://example.com/?a=%20&utm_source=news%20%26%20more&utm_campaign=spring#top"
+        page.get_by_label("Shorten a link").fill(TARGET)
+        page.get_by_text("Campaign (UTM)").click()
+        page.get_by_role("button", name="news & more · spring").click()
+        expect(page.get_by_label("Campaign source")).to_have_value("news & more")
+        expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
+
+
+def test_the_url_field_is_marked_only_after_an_error(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1)
+        url = page.get_by_label("Shorten a link")
+        usual = page.get_by_label("Search").evaluate("field => getComputedStyle(field).borderColor")
+        url.blur()
+        expect(url).to_have_css("border-color", usual)
+        url.fill("not a URL")
+        page.keyboard.press("Enter")
+        expect(url).to_have_attribute("aria-invalid", "true")
+        url.blur()
+        expect(url).not_to_have_css("border-color", usual)
+
+
+def test_a_new_link_is_copied_if_the_browser_refuses_to_copy_later(chromium: Browser, system: System) -> None:
+    """WebKit refuses both of the usual ways to copy once the response has arrived."""
+    with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
+        page.add_init_script(
+            "Clipboard.prototype.writeText = () => Promise.reject(); document.execCommand = () => false"
+        )
+        sign_in(page, system)
+        code = shorten(page)
+        expect(page.get_by_label("New link").get_by_role("button")).to_have_text("Copied")
+        with page.expect_request(lambda request: request.method == "POST") as first:
+            for text in ("", "invalid"):
+                page.get_by_label("Shorten a link").fill(text)
+                page.keyboard.press("Enter")
+        assert "url=invalid" in str(first.value.post_data), "a second Enter must not send the empty form"
+        expect(page.get_by_label("Shorten a link")).to_have_attribute("aria-invalid", "true")
+        assert page.evaluate("navigator.clipboard.readText()").endswith(f"/{code}"), "an error must not clear it"
+
+
+def test_a_phone_shows_a_short_form_above_search_results(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?q=example")
+        expect(page.get_by_label("Short link", exact=True)).to_be_hidden()
+        page.get_by_label("Shorten a link").fill(TARGET)
+        expect(page.get_by_label("Short link", exact=True)).to_be_visible()
+        page.get_by_role("button", name="Shorten").click()
+        expect(page.get_by_label("New link")).to_be_visible()
+
+
+def test_a_suggested_name_is_accepted_with_one_click(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.get_by_label("Shorten a link").fill("https://example.com/party")
+        page.get_by_placeholder("optional name").fill("Summer Party")
+        page.keyboard.press("Enter")
+        page.get_by_role("button", name="Use /summer-party").click()
+        expect(page.get_by_label("New link")).to_contain_text("/summer-party")
+
+
+def test_a_corrected_import_shows_its_result_from_the_top(chromium: Browser, system: System) -> None:
+    with new_page(chromium, viewport={"width": 360, "height": 640}) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.locator("#table").fill("\n".join(["url", *(f"{TARGET}{number}" for number in range(11)), "wrong"]))
+        page.locator("form:has(#table) button").first.click()
+        expect(page.locator(".cells .error")).to_be_visible()
+        page.get_by_label("Target URL, row 13").fill(TARGET)
+        expect(page.locator(".cells .error")).to_be_hidden()
+        page.get_by_role("button", name="Create 12 links").click()
+        expect(page.get_by_role("heading", name="12 links created")).to_be_in_viewport()
