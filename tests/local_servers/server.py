@@ -98,13 +98,14 @@ class Server(ABC):
         self.wait_until_it_answers()
 
     def launch(self) -> None:
-        """Start without waiting until it is ready."""
+        """Start the server's process, without waiting until it is ready. It can then be stopped, killed or paused."""
         assert not self.is_running, f"{self.name} is already running"
         self.is_paused = False
         with self.log.open("ab") as log:
             command = [*self._as_user(), *self._command()]
             environment = self._whole_environment()
             self._keeper = _keep(self.folder, command, stdout=log, stderr=log, cwd=self.folder, env=environment)
+        wait_until(lambda: bool(self.pids) or not self.is_running, f"{self.name} has a process", self.start_seconds)
 
     def wait_until_it_answers(self) -> None:
         def answers_or_ended() -> bool:

@@ -20,6 +20,7 @@ import time
 from pathlib import Path
 
 _PR_SET_CHILD_SUBREAPER = 36
+_FORWARDED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT)
 
 
 def descendants(ancestor: int) -> list[int]:
@@ -60,8 +61,9 @@ def _remove(folder: Path) -> None:
 def _keep(folder: Path, command: list[str]) -> int:
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     abandoned = threading.Event()
+    signal.pthread_sigmask(signal.SIG_BLOCK, _FORWARDED_SIGNALS)  # until they can be forwarded
     server = os.posix_spawnp(command[0], command, os.environ, setsigmask=(), setsigdef=(signal.SIGINT, signal.SIGQUIT))
-    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT):
+    for number in _FORWARDED_SIGNALS:
         signal.signal(number, lambda number, _: os.kill(server, number))
 
     def wait_for_the_end_of_the_tests() -> None:
@@ -71,6 +73,8 @@ def _keep(folder: Path, command: list[str]) -> int:
         signal_all(os.getpid(), signal.SIGKILL)
 
     threading.Thread(target=wait_for_the_end_of_the_tests, daemon=True).start()
+    # Only in the main thread: a signal that another thread receives would not interrupt `os.wait`.
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, _FORWARDED_SIGNALS)
     status = 0
     with contextlib.suppress(ChildProcessError):  # raised when there are no more children
         while True:
