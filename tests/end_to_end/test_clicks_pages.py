@@ -239,13 +239,14 @@ def test_the_links_of_a_campaign_are_created_and_found_on_a_phone(chromium: Brow
         page.get_by_role("button", name="Shorten").last.click()
         expect(page.get_by_label("New link")).to_contain_text("/sale?utm_source=poster&utm_campaign=Best%20seller")
         page.get_by_role("link", name="Tags", exact=True).click()
-        page.get_by_role("row", name="best seller 2 0").get_by_role("link", name="best seller").click()
+        page.get_by_role("row", name="best seller 2 links 0").get_by_role("link", name="best seller").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Tag “best seller”")
         page.get_by_text("Rename or delete this tag").click()
         page.get_by_label("Name of the tag").fill("bargain")
         page.keyboard.press("Enter")
         page.get_by_role("button", name="Rename the tag “best seller” to “bargain”").click()
         expect(page.get_by_text("Renamed the tag of 2 links.")).to_be_visible()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Tag “bargain”")
 
 
 def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> None:

@@ -4,6 +4,7 @@ import re
 
 import httpx
 import pytest
+from markupsafe import Markup
 
 from tests.web.conftest import Clock, Links
 from tests.web.pages import follow, text_of
@@ -35,13 +36,13 @@ async def test_changes_to_accounts_and_links_are_in_one_list(
     clock.advance(minutes=1)
     await keys.revoke(ADMIN, key.id)
     expected = (
-        "key ci admin revoked this API key .* eve@example.org key ci invited this person with the role Admin "
-        ".* cat .*created the link .* key ci admin created this API key with the role Admin"
+        "admin revoked key ci .* key ci invited eve@example.org with the role Admin "
+        ".* key ci created cat .* admin created key ci with the role Admin"
     )
     for query in ("", "?name=ci"):
         assert re.search(expected, text_of(await browser.get(f"/ui/activity{query}")))
     about_eve = text_of(await browser.get("/ui/activity?name=eve@example.org"))
-    assert "key ci invited this person" in about_eve and "revoked" not in about_eve and "Undo" not in about_eve
+    assert "key ci invited eve" in about_eve and "revoked" not in about_eve and "Undo" not in about_eve
 
 
 async def test_the_pages_show_each_entry_once_even_if_they_have_the_same_time(
@@ -54,7 +55,7 @@ async def test_the_pages_show_each_entry_once_even_if_they_have_the_same_time(
     texts = [text_of(page := await browser.get("/ui/activity?each=1"))]
     while "Earlier changes" in texts[-1]:
         texts.append(text_of(page := await browser.get(follow(page, "Earlier changes"))))
-    shown = re.findall(r"(\w+) admin created th", " ".join(texts))
+    shown = re.findall(r"admin created (?:key )?(\w+)", " ".join(texts))
     assert len(texts) == 3 and sorted(shown) == sorted([*names, *(f"k{name}" for name in names)])
 
 
@@ -92,9 +93,10 @@ async def test_pages_stay_small_with_many_changes_of_long_names(
 
 @pytest.mark.parametrize("action", Action)
 def test_every_action_has_a_description(action: Action, clock: Clock) -> None:
-    description = describe_account_change(AccountChange(clock(), "admin", action, "key ci", Role.VIEWER))
+    description = describe_account_change(AccountChange(clock(), "admin", action, "ana", Role.VIEWER), Markup("ana"))
     assert " " in description and "%" not in description
 
 
 def test_an_action_of_a_later_version_is_shown_by_its_name(clock: Clock) -> None:
-    assert describe_account_change(AccountChange(clock(), "admin", "key_rotated", "key ci")) == "key_rotated"
+    change = AccountChange(clock(), "admin", "key_rotated", "key ci")
+    assert describe_account_change(change, Markup("key ci")) == "key_rotated key ci"

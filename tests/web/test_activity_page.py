@@ -48,9 +48,9 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     assert follow(removed, "Activity") == url
 
     page = await browser.get(url)
-    assert "cat Mine changed the target Before: https://example.com/ After: https://evil.example/" in text_of(page)
+    assert "target of cat Before: https://example.com/ After: https://evil.example/ Mine" in text_of(page)
     assert "Undo this change to cat" in text_of(page)
-    assert "bird created the link https://example.com/" in text_of(page)
+    assert f"{ANA} created bird https://example.com/" in text_of(page)
     assert "the title" not in page.text
     assert "Restore dog" in (await browser.get(follow(page, "dog"))).text
     created = httpx.URL(follow(page, "Show all their links"))
@@ -65,12 +65,33 @@ async def test_without_a_name_the_activity_of_everybody_is_shown(
     clock.advance(seconds=5)
     await links.service.update(INTRUDER, "cat", Change(enabled=False), NO_HOSTS)
     page = await browser.get("/ui/activity")
-    assert re.findall(r"(10:00:0\d) cat (?:disabled )?(admin|key ci) (\w+)", text_of(page)) == [
-        ("10:00:05", "key ci", "disabled"),
-        ("10:00:00", "admin", "created"),
+    assert re.findall(r"10:00 (admin|key ci) (\w+) cat", text_of(page)) == [
+        ("key ci", "disabled"),
+        ("admin", "created"),
     ]
-    assert "created the link" not in (await browser.get(follow(page, "key ci"))).text
-    assert "cat undone" in text_of(await press(browser, page, "Undo this change to cat"))
+    of_key = text_of(await browser.get(follow(page, "key ci")))
+    assert "10:00:05 key ci disabled cat" in of_key and "created cat" not in of_key
+    assert "disabled cat undone" in text_of(await press(browser, page, "Undo this change to cat"))
+
+
+@pytest.mark.parametrize(
+    ("language", "change", "sentence"),
+    [
+        ("en", Change(title="<b>", enabled=False), "key ci disabled cat; changed the title from “Cat” to “<b>”"),
+        ("en", Change(title="<b>"), "key ci changed the title of cat from “Cat” to “<b>”"),
+        ("en", Change(forward_path=True), "key ci turned on forwarding to subpages for cat"),
+        ("de", Change(enabled=False), "Schlüssel ci hat cat deaktiviert"),
+        ("ja", Change(note="x"), "cat のメモを「x」に設定しました"),
+    ],
+)
+async def test_a_row_is_a_sentence_that_names_the_link_once(
+    browser: httpx.AsyncClient, links: Links, language: str, change: Change, sentence: str
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat", title="Cat")
+    await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
+    page = await browser.get("/ui/activity?name=ci", headers={"Accept-Language": language})
+    assert sentence in text_of(page)
+    assert follow(page, "cat") == "/ui/links/cat?tab=history"
 
 
 async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncClient, people: People) -> None:
@@ -88,7 +109,7 @@ async def test_deleted_and_disabled_links_can_be_brought_back(browser: httpx.Asy
     page = await browser.get("/ui/activity?name=admin")
     await press(browser, page, "Restore dog")
     text = text_of(await press(browser, page, "Undo this change to cat"))
-    assert "dog undone deleted" in text and "cat undone disabled" in text
+    assert "deleted dog undone" in text and "disabled cat undone" in text
     assert sorted(await found(browser, state="active")) == ["cat", "dog"]
 
 
@@ -124,7 +145,7 @@ async def test_undo_never_restores_a_url_that_the_same_name_has_set(
         )
         assert getattr(await links.service.get(ADMIN, "cat"), field) == url
     assert (await links.service.get(ADMIN, "cat")).title == "https://example.com/good"
-    assert text_of(page).count("cat undone") == 1
+    assert page.text.count(">undone<") == 1
 
 
 async def test_undo_keeps_tags_that_were_added_later(browser: httpx.AsyncClient, links: Links) -> None:
@@ -176,7 +197,7 @@ async def test_a_hijacked_link_that_an_admin_has_deleted_can_be_restored_with_it
 async def test_a_link_that_a_key_has_created_can_be_disabled(browser: httpx.AsyncClient, links: Links) -> None:
     await links.service.create(INTRUDER, NewLink("https://evil.example/", "cat"), NO_HOSTS)
     page = await press(browser, await browser.get("/ui/activity?name=ci"), "Disable cat")
-    assert "cat disabled" in text_of(page) and "Disable cat" not in page.text
+    assert "created cat Target: https://evil.example/ disabled" in text_of(page) and "Disable cat" not in page.text
     assert await found(browser, state="disabled") == ["cat"]
 
 
@@ -255,8 +276,8 @@ async def test_each_key_leads_to_its_activity(
     principal = await ApiKeys(sessions._database, clock).find(secret)
     assert principal is not None
     await links.service.delete(principal, "cat")
-    assert "deleted the link" in text_of(await browser.get(follow(keys, "Activity")))
-    assert "deleted the link" in text_of(await browser.get("/ui/activity", params={"name": "News & more"}))
+    assert "News & more deleted cat" in text_of(await browser.get(follow(keys, "Activity")))
+    assert "News & more deleted cat" in text_of(await browser.get("/ui/activity", params={"name": "News & more"}))
 
 
 @pytest.mark.parametrize(
@@ -287,7 +308,7 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
     repaired = text_of(await browser.get("/ui/activity?name=admin"))
-    assert "cat undone" in repaired and repaired.count("Review and restore") == 1
+    assert "After: https://evil.example/ Cat undone" in repaired and repaired.count("Review and restore") == 1
 
 
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
@@ -335,7 +356,7 @@ async def test_the_history_of_a_link_leads_to_the_activity_which_does_not_blame_
     await links.service.update(INTRUDER, "cat", Change("https://evil.example/"), NO_HOSTS)
     history = await browser.get("/ui/links/cat?tab=history")
     assert follow(history, "Show what else key ci has changed") == "/ui/activity?name=key+ci"
-    assert "admin created the link Now leads to https://evil" in text_of(await browser.get("/ui/activity"))
+    assert "admin created cat Now leads to https://evil" in text_of(await browser.get("/ui/activity"))
 
 
 async def test_the_rows_have_icons_and_are_grouped_by_the_readers_days(
@@ -376,7 +397,7 @@ async def test_earlier_changes_are_on_the_next_page(browser: httpx.AsyncClient) 
 async def test_an_invalid_cursor_leads_to_the_first_page(browser: httpx.AsyncClient, before: str) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", enabled="")
-    assert "disabled the link" in (await browser.get("/ui/activity", params={"name": "admin", "before": before})).text
+    assert "disabled cat" in text_of(await browser.get("/ui/activity", params={"name": "admin", "before": before}))
 
 
 @pytest.mark.parametrize(

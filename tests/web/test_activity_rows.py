@@ -29,17 +29,14 @@ async def test_a_bulk_change_is_one_row_and_does_not_hide_an_earlier_change(
     await links.service.change_many(INTRUDER, CODES, BulkChange(enabled=False), NO_HOSTS)
     page = await browser.get("/ui/activity")
     text = text_of(page)
-    assert "120 links key ci disabled these links /link119 /link118 /link117 Show each one" in text
-    assert (
-        f"After: {EVIL}" in text
-        and "120 links admin created these links /link119 disabled Target: example.com/" in text
-    )
+    assert "key ci disabled 120 links /link119 /link118 /link117 Show each one" in text
+    assert f"After: {EVIL}" in text and "admin created 120 links /link119 disabled Target: example.com/" in text
     assert "Earlier changes" not in text
 
     undo = re.findall(r'href="([^"]*)">Undo these', page.text)[0]
     assert "Undid the changes to 120 links." in text_of(await confirm(browser, await browser.get(html.unescape(undo))))
     assert (await links.service.get(ADMIN, "link007")).target == EVIL
-    assert "disabled these links /link119 undone" in text_of(await browser.get("/ui/activity?name=ci"))
+    assert "disabled 120 links /link119 undone" in text_of(await browser.get("/ui/activity?name=ci"))
 
 
 async def test_a_row_does_not_attribute_a_later_target_to_the_creator(
@@ -64,7 +61,7 @@ async def test_an_entry_is_not_combined_with_much_later_ones(
     clock.advance(minutes=10)
     await create(links, clock, *CODES[:4])
     text = text_of(await browser.get("/ui/activity?name=admin"))
-    assert "4 links created these links" in text and "prize created the link" in text
+    assert "admin created 4 links" in text and "admin created prize" in text
 
 
 async def test_the_links_of_a_row_can_be_shown_one_by_one(
@@ -74,7 +71,7 @@ async def test_the_links_of_a_row_can_be_shown_one_by_one(
     await links.service.update(INTRUDER, "link007", Change(EVIL), NO_HOSTS)
     first = await browser.get(follow(await browser.get("/ui/activity"), "Show each one"))
     second = await browser.get(follow(first, "Earlier changes"))
-    assert re.findall(r"(link\d+) admin created", text_of(first) + text_of(second)) == CODES[:30][::-1]
+    assert re.findall(r"admin created (link\d+)", text_of(first) + text_of(second)) == CODES[:30][::-1]
     assert "changed the target" not in first.text
 
 
@@ -96,8 +93,8 @@ async def test_a_row_that_continues_on_the_next_page_says_so(
     await create(links, clock, *CODES)
     first = await browser.get("/ui/activity")
     second = await browser.get(follow(first, "Earlier changes"))
-    assert "At least 60 links" in text_of(first)
-    assert "10:00:00 60 links" in text_of(second) and "Earlier changes" not in second.text
+    assert "created at least 60 links" in text_of(first)
+    assert "admin created 60 links" in text_of(second) and "Earlier changes" not in second.text
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -115,5 +112,5 @@ async def test_the_pages_together_have_every_entry_once(
     pages = [await browser.get("/ui/activity")]
     while "Earlier changes" in pages[-1].text:
         pages.append(await browser.get(follow(pages[-1], "Earlier changes")))
-    counts = re.findall(r"\d\d:\d\d:\d\d (?:link\d+|(?:At least )?(\d+) links)", " ".join(map(text_of, pages)))
+    counts = re.findall(r"(?:created|the tags of) (?:link\d+|(?:at least )?(\d+) links)", " ".join(map(text_of, pages)))
     assert sum(int(count or 1) for count in counts) == sum(sizes)

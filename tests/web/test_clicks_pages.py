@@ -63,16 +63,27 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
     tag_page = await campaign.get(follow(await campaign.get("/ui/tags?period=30d"), "spring sale"))
     assert figures(tag_page)["Clicks by people"] == "27"
     [action] = re.findall('<form class="actions" method="post" action="([^"]+)"', tag_page.text)
-    question = await campaign.post(action, data={"all": "yes", "action": "rename_tag", "tag": "easter"})
-    await campaign.post(action, data=hidden_fields(question))
-    assert "easter 2 0 pets 1 0 About" in text_of(await campaign.get("/ui/tags"))
+    question = await campaign.post(action, data={**hidden_fields(tag_page), "action": "rename_tag", "tag": "Easter"})
+    assert follow(question, "Cancel") == "/ui/tags/spring%20sale"
+    renamed = await campaign.post(action, data=hidden_fields(question), follow_redirects=True)
+    assert renamed.url.path == "/ui/tags/easter" and "Renamed the tag of 2 links." in text_of(renamed)
+    assert figures(renamed)["Clicks by people"] == "27"
+    assert "easter 2 links 0 pets 1 link 0 About" in text_of(await campaign.get("/ui/tags"))
+
+
+async def test_deleting_a_tag_on_its_page_leads_to_the_remaining_tags(campaign: httpx.AsyncClient) -> None:
+    form = {**hidden_fields(await campaign.get("/ui/tags/pets")), "action": "delete_tag"}
+    question = await campaign.post("/ui/change?tag=pets", data=form)
+    page = await campaign.post("/ui/change?tag=pets", data=hidden_fields(question), follow_redirects=True)
+    assert page.url.path == "/ui/tags" and "Deleted the tag of 1 link." in text_of(page)
+    assert "spring sale" in page.text and "pets" not in page.text
 
 
 async def test_the_list_of_tags_says_if_a_tag_has_no_numbers(
     campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     page = text_of(await campaign.get("/ui/tags"))
-    assert "pets 1 0 spring sale 2 0" in page and "left out" not in page  # one and two links; no totals are saved yet
+    assert "pets 1 link 0 spring sale 2 links 0" in page and "left out" not in page  # no totals are saved yet
     monkeypatch.setattr(sql_tags, "_MAX_LINKS_PER_TAG", 1)
     page = text_of(await campaign.get("/ui/tags"))
     assert "spring sale – –" in page and "numbers are left out" in page

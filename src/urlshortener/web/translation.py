@@ -92,9 +92,9 @@ def translate(text: str, /, **values: object) -> str:
     return fill(_template_of(text), _localise({**text.values, **values})) if isinstance(text, Message) else text
 
 
-def translate_to_html(message: Message) -> Markup:
-    """Translate a Message, and escape it. Values that are Markup are inserted unchanged."""
-    return _as_html(_template_of(message), message.values)
+def translate_to_html(message: Message, /, **values: object) -> Markup:
+    """Like `translate`, but escape the result. Values that are Markup are inserted unchanged."""
+    return _as_html(_template_of(message), {**message.values, **values})
 
 
 def format_number(number: int) -> str:
@@ -202,6 +202,7 @@ def load_templates(package: str) -> Environment:
     }
     templates.filters |= {
         "translate": translate,
+        "translate_to_html": translate_to_html,
         "date": format_date,
         "local_date": local_date,
         "local_end": local_end,

@@ -16,16 +16,16 @@ _NAMED_LINKS = 3  # in a combined row; entries are only combined if there are mo
 _MAX_PAUSE = timedelta(minutes=2)  # between two entries of a row
 _MAX_ENTRIES = 250  # on a page; this limits its time and its memory, because an entry can need 100 kB
 
-_CREATED = Message("created these links")
+_CREATED = Message("created %(link)s")
 # Changes of a URL are never combined, because each of them may be a hijack.
 _ACTIONS = {
-    ("enabled", False): Message("disabled these links"),
-    ("enabled", True): Message("enabled these links"),
-    ("deleted_at", True): Message("deleted these links"),
-    ("deleted_at", False): Message("restored these links"),
-    ("expires_at", True): Message("set the expiry date of these links"),
-    ("expires_at", False): Message("removed the expiry date of these links"),
-    **dict.fromkeys([("tags", True), ("tags", False)], Message("changed the tags of these links")),
+    ("enabled", False): Message("disabled %(link)s"),
+    ("enabled", True): Message("enabled %(link)s"),
+    ("deleted_at", True): Message("deleted %(link)s"),
+    ("deleted_at", False): Message("restored %(link)s"),
+    ("expires_at", True): Message("set the expiry date of %(link)s"),
+    ("expires_at", False): Message("removed the expiry date of %(link)s"),
+    **dict.fromkeys([("tags", True), ("tags", False)], Message("changed the tags of %(link)s")),
 }
 
 
@@ -51,7 +51,7 @@ class LinkRow:
     """One entry, or consecutive entries of one day in which somebody did the same to several links."""
 
     entries: Sequence[ActivityEntry]  # newest first
-    action: str = ""  # what was done to the links; empty for a single entry
+    action: str = ""  # what was done, with the placeholder `link` for the number of links; empty for a single entry
     may_continue: bool = False  # whether the next page may have more such entries
 
     @property

@@ -39,37 +39,47 @@ _NAMES = {
     "expired_url": Message("the target after expiry"),
     "forward_query": Message("the forwarding of tracking parameters"),
 }
-_SWITCHES = {
-    "enabled": (Message("disabled the link"), Message("enabled the link")),
-    "forward_path": (Message("turned off forwarding to subpages"), Message("turned on forwarding to subpages")),
-}
+# Translators: %(link)s is a code, a number of links, or this text
+_THE_LINK = Message("the link")
+_FORWARDING = Message("forwarding to subpages")
 _ACCOUNT_ACTIONS: Mapping[str, Message] = {
-    Action.KEY_CREATED: Message("created this API key with the role %(role)s"),
-    Action.KEY_REVOKED: Message("revoked this API key"),
-    Action.INVITED: Message("invited this person with the role %(role)s"),
-    Action.INVITED_AGAIN: Message("created a new invitation or reset link for this person"),
+    Action.KEY_CREATED: Message("created %(account)s with the role %(role)s"),
+    Action.KEY_REVOKED: Message("revoked %(account)s"),
+    Action.INVITED: Message("invited %(account)s with the role %(role)s"),
+    Action.INVITED_AGAIN: Message("created a new invitation or reset link for %(account)s"),
     Action.INVITATION_USED: Message("used an invitation or reset link to set a password"),
     Action.PASSWORD_CHANGED: Message("changed their password"),
-    Action.ROLE_CHANGED: Message("changed the role to %(role)s"),
-    Action.REMOVED: Message("removed this person"),
+    Action.ROLE_CHANGED: Message("changed the role of %(account)s to %(role)s"),
+    Action.REMOVED: Message("removed %(account)s"),
 }
 
 
 def describe(
-    fields: Mapping[str, tuple[Any, Any]], zone: tzinfo, max_text_length: int = _MAX_LENGTH, *, for_undo: bool = False
+    fields: Mapping[str, tuple[Any, Any]],
+    zone: tzinfo,
+    max_text_length: int = _MAX_LENGTH,
+    *,
+    for_undo: bool = False,
+    link: str = "",
 ) -> Markup:
     """Return what somebody did as HTML, for example `changed the title from “Shoes” to “Boots”`.
 
     `fields` is as in LinkChange. `max_text_length` limits each value, except URLs. With `for_undo`, the current
-    value comes first, followed by the one that will be restored.
+    value comes first, followed by the one that will be restored. If `link` is given, the first change names it:
+    `changed the title of /shoes from …`.
     """
-    describe_field = _preview_undo if for_undo else _describe_field
-    parts = (
-        _compare_urls(name, before, after, for_undo=for_undo)
-        if name in URL_FIELDS and before and after
-        else describe_field(name, before, after, zone, max_text_length)
-        for name, (before, after) in fields.items()
-    )
+    parts = []
+    for name, (before, after) in fields.items():
+        named_link = "" if parts else link
+        if name in ("deleted_at", "enabled", "forward_path"):
+            parts.append(_describe_switch(name, named_link, is_on=bool(after)))
+            continue
+        label = _label(_NAMES.get(name, name), named_link)
+        old, new = (_format(name, value, zone, max_text_length) for value in (before, after))
+        if name in URL_FIELDS and before and after:
+            parts.append(_compare_urls(label, before, after, for_undo=for_undo))
+        else:
+            parts.append(_preview_undo(label, old, new) if for_undo else _describe_field(label, old, new))
     *others, last = [translate_to_html(part) for part in parts] or [Markup()]
     # Translators: separates the changes that somebody made at the same time
     separator = translate_to_html(Message("; "))
@@ -77,11 +87,12 @@ def describe(
     return Markup().join([*(part + (" " if part.endswith("</span>") else separator) for part in others), last])
 
 
-def describe_account_change(change: AccountChange) -> str:
-    """Return what somebody did to a person or an API key, for example `revoked this API key`."""
+def describe_account_change(change: AccountChange, account: Markup) -> Markup:
+    """Return what somebody did to a person or an API key as HTML, for example `revoked key Newsletter`."""
     if change.action not in _ACCOUNT_ACTIONS:
-        return change.action
-    return translate(_ACCOUNT_ACTIONS[change.action], role=translate(ROLE_NAMES[change.role]) if change.role else "")
+        return Markup("{} {}").format(change.action, account)
+    role = ROLE_NAMES[change.role] if change.role else ""
+    return translate_to_html(_ACCOUNT_ACTIONS[change.action], account=account, role=role)
 
 
 def count_that_fit(changes: Iterable[tuple[str, str, Mapping[str, tuple[Any, Any]]]]) -> int:
@@ -98,30 +109,36 @@ def _length_on_page(code: str, author: str, fields: Mapping[str, tuple[Any, Any]
     return min(values + 2 * (len(code) + len(author.encode())), _MAX_LENGTH_OF_PAGE)
 
 
-def _describe_field(name: str, before: Any, after: Any, zone: tzinfo, max_text_length: int) -> Message:
-    if name == "deleted_at":
-        return Message("deleted the link") if after else Message("restored the link")
-    if name in _SWITCHES:
-        return _SWITCHES[name][after]
-    label = _NAMES.get(name, name)
-    old, new = (_format(name, value, zone, max_text_length) for value in (before, after))
-    if not before:
+def _label(field: str, link: str) -> str:
+    # Translators: for example "the title of /shoes"
+    return translate_to_html(Message("%(field)s of %(link)s", field=field, link=link)) if link else field
+
+
+def _describe_switch(name: str, link: str, *, is_on: bool) -> Message:
+    if name == "forward_path":
+        label = translate_to_html(Message("forwarding to subpages for %(link)s", link=link)) if link else _FORWARDING
+        return Message("turned on %(field)s", field=label) if is_on else Message("turned off %(field)s", field=label)
+    link = link or _THE_LINK
+    if name == "enabled":
+        return Message("enabled %(link)s", link=link) if is_on else Message("disabled %(link)s", link=link)
+    return Message("deleted %(link)s", link=link) if is_on else Message("restored %(link)s", link=link)
+
+
+def _describe_field(label: str, old: str, new: str) -> Message:
+    if not old:
         return Message("set %(field)s to %(new)s", field=label, new=new)
-    if not after:
+    if not new:
         return Message("removed %(field)s %(old)s", field=label, old=old)
     return Message("changed %(field)s from %(old)s to %(new)s", field=label, old=old, new=new)
 
 
-def _preview_undo(name: str, before: Any, after: Any, zone: tzinfo, max_text_length: int) -> Message:
-    if name not in _NAMES:
-        return _describe_field(name, before, after, zone, max_text_length)
-    empty = translate(Message("empty"))
-    earlier, current = (_format(name, value, zone, max_text_length) or empty for value in (before, after))
+def _preview_undo(label: str, old: str, new: str) -> Message:
+    earlier, current = (translate(value or Message("empty")) for value in (old, new))
     values = _TWO_VALUES.format(translate(Message("Now:")), current, translate(Message("Will be:")), earlier)
-    return Message("changed %(field)s %(urls)s", field=_NAMES[name], urls=values)
+    return Message("changed %(field)s %(urls)s", field=label, urls=values)
 
 
-def _compare_urls(name: str, before: str, after: str, *, for_undo: bool) -> Message:
+def _compare_urls(label: str, before: str, after: str, *, for_undo: bool) -> Message:
     if for_undo:
         labels, old, new = (Message("Now:"), Message("Will be:")), after, before
     else:
@@ -132,7 +149,7 @@ def _compare_urls(name: str, before: str, after: str, *, for_undo: bool) -> Mess
         translate(labels[1]),
         _mark_differences(new, old, "ins"),
     )
-    return Message("changed %(field)s %(urls)s", field=_NAMES[name], urls=urls)
+    return Message("changed %(field)s %(urls)s", field=label, urls=urls)
 
 
 def _mark_differences(url: str, other: str, element: str) -> Markup:

@@ -19,17 +19,18 @@ from urlshortener.links.service import LinkService
 from urlshortener.links.tags import normalise_tag, split_tags
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
-from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES
+from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES, TAGS
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
 from urlshortener.web.dashboard.list_view import STATES, ListView
-from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render
+from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render, tag_url
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
+_FIELDS_OF_A_STEP = ("action", "tag", "end", "expired_url", "zone", "asked_at", "on_tag_page")
 
 # The actions for many links, and the message that the list shows after each.
 _ACTIONS = {
@@ -70,6 +71,11 @@ def message_of(action: str, count: str, codes: Collection[str]) -> str:
         return ""
     names = ", ".join(f"/{code}" for code in sorted(codes) if len(codes) == int(count))
     return translate(_ACTIONS[action][1], links=names or count_links(int(count)))
+
+
+def tag_message(query: QueryParams) -> str:
+    """Return the message that confirms that a tag was renamed or deleted, or an empty string."""
+    return message_of(query["done"], query.get("count", ""), ()) if query.get("done") in _TAG_ACTIONS else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +157,7 @@ class ChangePages:
         if form.get("action") == "rename_tag":
             form = {**form, "tag": normalise_tag(form.get("tag", ""))}
             if form["tag"] == normalise_tag(view.tag):
-                return redirect(view.url())
+                return redirect(_back_url(view, form))
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":
@@ -205,9 +211,8 @@ class ChangePages:
         changed = await self._links.change_many(principal, selection, change, own_hosts, after)
         count = parse_count(form.get("count", "0")) + changed.count
         if changed.next is None:
-            if form["action"] in _TAG_ACTIONS:
-                view = ListView(tag=form["tag"] if form["action"] == "rename_tag" else "")
-            return _finished(view, form["action"], count)
+            is_tag_action = form["action"] in _TAG_ACTIONS
+            return _finished_tag(form, count) if is_tag_action else _finished(view, form["action"], count)
         total = max(parse_count(form["total"]), count)
         return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
 
@@ -264,8 +269,9 @@ def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
 
 async def _confirmation(view: ListView, form: Mapping[str, str], total: int, *, merges_tags: bool) -> Response:
     """Ask whether to change all these links."""
-    response = await _step("confirm_change.html", view, form, total, {}, merges_tags=merges_tags)
-    response.headers["HX-Push-Url"] = view.url()  # so that going back and reloading both show the list
+    back_url = _back_url(view, form)
+    response = await _step("confirm_change.html", view, form, total, {}, merges_tags=merges_tags, back_url=back_url)
+    response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
     return response
 
 
@@ -280,7 +286,7 @@ async def _step(
     template: str, view: ListView, form: Mapping[str, str], total: int, state: Mapping[str, str], **values: Any
 ) -> Response:
     """Show a page whose form contains the fields for the next step."""
-    fields = {name: form.get(name, "") for name in ("action", "tag", "end", "expired_url", "zone", "asked_at")}
+    fields = {name: form.get(name, "") for name in _FIELDS_OF_A_STEP}
     names = fields | {"end": _day(fields["end"]), "old_tag": view.tag, "links": count_links(total)}
     title = translate(_ACTIONS[form["action"]][0], **names)
     fields |= {"all": "yes", "total": str(total), **state}
@@ -296,6 +302,19 @@ def _finished(
     """
     changed = [code for code in codes if code not in toggled]  # keeps the URL short
     return redirect(view.url_of(HOME, done=action, count=count, changed=changed, toggled=toggled))
+
+
+def _finished_tag(form: Mapping[str, str], count: int) -> Response:
+    """After a tag was renamed or deleted, return to the kind of page on which the change began."""
+    new_name = form["tag"] if form["action"] == "rename_tag" else ""
+    if not form.get("on_tag_page"):
+        return _finished(ListView(tag=new_name), form["action"], count)
+    return redirect(ListView().url_of(tag_url(new_name) if new_name else TAGS, done=form["action"], count=count))
+
+
+def _back_url(view: ListView, form: Mapping[str, str]) -> str:
+    """Return the URL of the page on which the change began."""
+    return tag_url(view.tag) if form.get("on_tag_page") else view.url()
 
 
 def _day(text: str) -> str:

@@ -23,6 +23,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.api.csv_format import to_csv
 from urlshortener.web.dashboard import ALL_CLICKS, TAGS
+from urlshortener.web.dashboard.changes import tag_message
 from urlshortener.web.dashboard.click_tables import (
     clicked_links,
     links_with_totals,
@@ -80,6 +81,7 @@ class GroupPages:
             shown.sort(key=lambda tag: -1 if tag.clicks is None else tag.clicks, reverse=True)
         return await render(
             "tags.html",
+            message=tag_message(request.query_params),
             tags=shown,
             first=first,
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
@@ -177,6 +179,7 @@ class GroupPages:
         campaigns = (parameters_of(link.target).get("utm_campaign", "").lower() for link in links.values())
         return await render(
             "group.html",
+            message=tag_message(request.query_params),
             clicks=part,
             view=view,
             periods={**self._clicks.group_periods(), ALL_TIME: Message("All time")} if group else PERIODS,

@@ -76,9 +76,14 @@ def _read_static_file(name: str) -> bytes:
 _FILES = {name: _read_static_file(name) for name in _TYPES}
 
 
+@cache
+def _compressed_files() -> dict[str, bytes]:
+    return {name: gzip.compress(content) for name, content in _FILES.items()}
+
+
 def static_route() -> Route:
     """Serves scripts, styles and the icon. Their URLs contain a hash of their content, so browsers may keep them."""
-    compressed = {name: gzip.compress(content) for name, content in _FILES.items()}
+    compressed = _compressed_files()
 
     async def static(request: Request) -> Response:
         name = request.path_params["name"]

@@ -12,7 +12,7 @@ from starlette.responses import Response
 from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.errors import InvalidParameter
 from urlshortener.link_key import is_link_key
-from urlshortener.links.bulk_undo import BulkUndo, UndoPlan, UndoScope, UndoStep
+from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX, BulkUndo, UndoPlan, UndoScope, UndoStep
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
@@ -123,6 +123,7 @@ class UndoPage:
                 links=links.values(),
                 skipped_links=skipped_links.values(),
                 preview_url=_url(scope),
+                undo_author=UNDO_NAME_PREFIX + principal.name,
                 zone=zone,
             )
         cursor = parse_change_cursor(request.query_params.get("before", ""))
