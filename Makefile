@@ -2,6 +2,7 @@ BIN := .venv/bin
 SCRIPTS := scripts/setup scripts/go-at-least scripts/collector scripts/oauth2-proxy scripts/try-image scripts/create-env .ci/run k8s/helm/install-operators.sh k8s/seal.sh tests/installation/certificate_authority.sh
 # Suites run in two processes, file by file. Selected tests run in one process, so that -s shows their output.
 IN_PARALLEL := --numprocesses 2 --dist loadfile --no-loadscope-reorder
+UNIT_AND_INTEGRATION := --ignore=tests/end_to_end --ignore=tests/installation
 # Tests create thousands of databases. Syncing them to disk is slow, so /dev/shm is used if it has room.
 IN_MEMORY = $(shell findmnt -nbo AVAIL,OPTIONS /dev/shm 2>/dev/null | awk '$$1 > 4e9 && !/noexec/ { print "TMPDIR=/dev/shm"; exit }')
 LOCK := $(BIN)/uv pip compile --quiet --generate-hashes --no-header --python-version 3.11 --no-emit-index-url
@@ -10,7 +11,7 @@ LOCK := $(BIN)/uv pip compile --quiet --generate-hashes --no-header --python-ver
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help run env test test-end-to-end test-installation test-one-server check format docs translations screenshots bench drill drill-short cluster dist lock clean
+.PHONY: help run env test test-slow test-end-to-end test-installation test-one-server check format docs translations screenshots bench drill drill-short cluster dist lock clean
 
 help:
 	@echo 'Usage: make TARGET [ARGS="..."]'
@@ -26,7 +27,11 @@ env: ## Create .env for Docker Compose: PUBLIC_URL, ports and random secrets; ex
 
 test: ## Run the unit and integration tests, or selected tests: make test ARGS="-k redirect"
 	@scripts/setup dev servers
-	@$(IN_MEMORY) $(BIN)/pytest $(or $(ARGS),$(IN_PARALLEL) --ignore=tests/end_to_end --ignore=tests/installation)
+	@$(IN_MEMORY) $(BIN)/pytest $(or $(ARGS),$(IN_PARALLEL) $(UNIT_AND_INTEGRATION) -m "not slow")
+
+test-slow: ## Run the slow integration tests: random sequences, query plans, a killed broker
+	@scripts/setup dev servers
+	@$(IN_MEMORY) $(BIN)/pytest $(IN_PARALLEL) $(UNIT_AND_INTEGRATION) -m slow
 
 test-end-to-end: ## Test the running services: pages in a browser, signals, outages, backups, traces
 	@scripts/setup dev servers

@@ -366,6 +366,7 @@ async def test_a_large_tag_keeps_its_selection_after_it_has_lost_a_few_links(
 
 
 @pytest.mark.parametrize("seed", range(3))
+@pytest.mark.slow
 async def test_a_view_is_correct_after_any_sequence_of_events(zoo: Zoo, seed: int) -> None:
     dice, tagged, clicks = random.Random(seed), {"cat", "dog"}, list[tuple[str, int]]()
     for _ in range(150):

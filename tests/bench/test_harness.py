@@ -18,6 +18,7 @@ from urlshortener.telemetry import REGISTRY
 
 
 @pytest.mark.skipif(not shutil.which("wrk") or not cores.enough(), reason="needs wrk, and two cores")
+@pytest.mark.slow
 def test_a_benchmark_runs_and_checks_its_results(postgresql: Postgresql) -> None:
     results = run_all(["redirects"], SMOKE, postgresql)
     [answer] = results.answers

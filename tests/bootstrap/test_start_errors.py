@@ -143,6 +143,7 @@ def test_another_process_with_the_same_data_is_named(tmp_path: Path) -> None:
         "DROP TABLE link_clicks; ALTER TABLE new RENAME TO link_clicks",
     ],
 )
+@pytest.mark.slow
 def test_a_database_that_needs_a_newer_version_is_named(tmp_path: Path, change: str) -> None:
     subprocess.run([*_RUN[:-1], "migrate"], env={**os.environ, "DATA_DIR": str(tmp_path)}, check=True, timeout=60)
     with contextlib.closing(sqlite3.connect(tmp_path / "links.db")) as database:

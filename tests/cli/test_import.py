@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import httpx
+import pytest
 
 from tests.cli.unsteady_service import start, unsteady_service
 from tests.end_to_end.systems import API_KEY, WITH_KEY, System
@@ -19,6 +20,7 @@ def codes(system: System, tag: str) -> list[str]:
     return [row["code"] for row in csv.DictReader(answer.content.decode("utf-8-sig").splitlines())]
 
 
+@pytest.mark.slow
 def test_a_large_file_is_imported_once(running: System, tmp_path: Path) -> None:
     file = tmp_path / "links.csv"
     file.write_text("url;tags\n" + "".join(f"{URL}{number % 2000};large\n" for number in range(2500)))

@@ -86,6 +86,7 @@ async def test_all_deliveries_since_the_first_unacknowledged_one_are_redelivered
     assert await count_ready(broker) == 0
 
 
+@pytest.mark.slow
 async def test_late_acknowledgements_for_a_closed_connection_do_not_affect_the_next_connection(
     own_rabbitmq: Rabbitmq,
 ) -> None:
@@ -104,6 +105,7 @@ async def test_late_acknowledgements_for_a_closed_connection_do_not_affect_the_n
         assert event_numbers(await next_deliveries(deliveries, 1)) == [1]
 
 
+@pytest.mark.slow
 async def test_unacknowledged_events_are_redelivered_after_the_broker_is_killed_and_restarted(
     own_rabbitmq: Rabbitmq,
 ) -> None:
@@ -174,6 +176,7 @@ async def test_an_invalid_message_becomes_a_dead_letter_and_does_not_block_other
     assert await count_ready(broker) == 0
 
 
+@pytest.mark.slow
 async def test_acknowledgements_reach_a_broker_that_blocks_publishers(own_rabbitmq: Rabbitmq) -> None:
     """When RabbitMQ runs out of memory, it stops reading from connections that publish.
 

@@ -161,6 +161,7 @@ async def test_events_stay_in_the_spool_while_the_queue_is_full(broker: Broker) 
     assert set(taken) == set(range(1000))
 
 
+@pytest.mark.slow
 async def test_no_event_is_lost_when_the_broker_is_killed_and_restarted(own_rabbitmq: Rabbitmq) -> None:
     broker = broker_of(own_rabbitmq, own_rabbitmq.fresh_vhost())
     spool = MemorySpool()
@@ -177,6 +178,7 @@ async def test_no_event_is_lost_when_the_broker_is_killed_and_restarted(own_rabb
     assert set(sequence_numbers(await receive_all(broker))) == set(range(21_000))
 
 
+@pytest.mark.slow
 async def test_nothing_is_sent_while_the_broker_blocks_publishers(own_rabbitmq: Rabbitmq) -> None:
     broker = broker_of(own_rabbitmq, own_rabbitmq.fresh_vhost())
     spool = MemorySpool()

@@ -73,6 +73,7 @@ async def test_an_append_to_a_full_disk_completes_when_the_broker_confirms_its_e
     assert written.done()
 
 
+@pytest.mark.slow
 async def test_no_append_completes_without_confirmation_while_a_real_broker_is_killed(
     own_rabbitmq: Rabbitmq, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

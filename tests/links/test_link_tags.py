@@ -55,6 +55,7 @@ async def listed_by_change(store: SqlLinkRepository, tag: str) -> list[str]:
     return [link.code for page in pages for link in page.links]
 
 
+@pytest.mark.slow
 async def test_the_rows_follow_random_changes(store: SqlLinkRepository, connections: Database) -> None:
     dice, clicks, most_rows = random.Random(1), LinkClicks(connections), 0
     for step in range(200):

@@ -130,6 +130,7 @@ async def catalogue(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIter
     [(0.0, 1.0, 5), (0.05, 1.0, 9), (0.05, 0.0, 99), (1.0, 1.0, 9), (1.0, 1.0, 1_000)],
     ids=["rare", "some links", "the rest of the filter is rare", "common", "common, and all links are checked"],
 )
+@pytest.mark.slow
 async def test_lists_and_totals_do_not_depend_on_the_sample(
     catalogue: Catalogue, monkeypatch: pytest.MonkeyPatch, estimate: float, rest: float, checked: int
 ) -> None:
@@ -174,6 +175,7 @@ async def test_only_the_first_page_of_a_rare_search_has_its_total(
 
 
 @pytest.mark.parametrize("max_trigrams", [2, 100], ids=["too many trigrams for some words", "few trigrams"])
+@pytest.mark.slow
 async def test_any_combination_of_short_and_long_words_is_found(
     store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, max_trigrams: int
 ) -> None:
@@ -196,6 +198,7 @@ async def test_any_combination_of_short_and_long_words_is_found(
 
 
 @pytest.mark.parametrize("kind", ["sqlite", "postgresql"])
+@pytest.mark.slow
 async def test_a_text_is_found_in_the_same_links_with_and_without_the_index(
     kind: str, request: pytest.FixtureRequest, tmp_path: Path
 ) -> None:

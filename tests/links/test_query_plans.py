@@ -23,6 +23,8 @@ from urlshortener.links.selection import CHANGED, CLICKS, LAST_CLICK, LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.principal import FIRST_SPACE
 
+pytestmark = pytest.mark.slow
+
 T = TypeVar("T")
 Work = Callable[[AsyncConnection], Awaitable[T]]
 ROWS = 50_000

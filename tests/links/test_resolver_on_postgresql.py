@@ -136,6 +136,7 @@ async def test_a_link_is_found_before_it_is_on_the_replica(postgresql_pair: Post
     ("fault", "becomes_stale"),
     [("killed", False), ("killed", True), ("paused", False), ("paused", True), ("restarted", False)],
 )
+@pytest.mark.slow
 async def test_cached_links_are_served_without_delay_while_the_database_is_down(
     own_postgresql: Postgresql, monkeypatch: pytest.MonkeyPatch, fault: str, *, becomes_stale: bool
 ) -> None:

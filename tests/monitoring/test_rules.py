@@ -52,6 +52,7 @@ def test_prometheus_accepts_the_rules(rule_files: Path) -> None:
 
 
 @pytest.mark.parametrize("series", SERIES, ids=lambda series: series.stem)
+@pytest.mark.slow
 def test_alerts_fire_only_when_expected(rule_files: Path, series: Path) -> None:
     shutil.copy(series, rule_files)
     promtool("test", "rules", rule_files / series.name)

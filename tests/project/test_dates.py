@@ -21,6 +21,7 @@ _TESTS = (
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.slow
 def test_tests_pass_with_a_clock_400_days_ahead() -> None:
     pytest = [sys.executable, "-m", "pytest", "-q", "-p", "tests.future_clock", "-p", "no:cacheprovider"]
     arguments = [*pytest, "-k", "not amqp and not real_broker", *_TESTS]

@@ -201,6 +201,7 @@ async def act_at_random(links: Links, clock: Clock, author: Principal, codes: Se
 
 @pytest.mark.parametrize("author", [INTRUDER, ADMIN], ids=["somebody else", "the admin who undoes them"])
 @pytest.mark.parametrize("seed", range(5))
+@pytest.mark.slow
 async def test_any_sequence_of_actions_can_be_undone_in_parts(
     browser: httpx.AsyncClient, links: Links, clock: Clock, author: Principal, seed: int
 ) -> None:
@@ -225,6 +226,7 @@ async def test_any_sequence_of_actions_can_be_undone_in_parts(
 
 
 @pytest.mark.parametrize("seed", range(5))
+@pytest.mark.slow
 async def test_with_two_keys_and_undone_undos_a_hijacked_link_is_repaired_or_listed(
     browser: httpx.AsyncClient, links: Links, clock: Clock, seed: int
 ) -> None:

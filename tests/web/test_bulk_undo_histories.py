@@ -118,6 +118,7 @@ def has_values(link: Link, values: Mapping[str, Any]) -> bool:
 
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("intruders", [[INTRUDER], [INTRUDER, SECOND_INTRUDER]], ids=["one key", "two keys"])
+@pytest.mark.slow
 async def test_the_undo_repairs_or_lists_every_hijacked_link_and_keeps_legitimate_changes(
     links: Links, clock: Clock, intruders: Sequence[Principal], seed: int
 ) -> None:
