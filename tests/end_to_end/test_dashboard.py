@@ -30,6 +30,13 @@ LOOKS: dict[str, dict[str, Any]] = {
     "narrow and dark": {"viewport": {"width": 360, "height": 740}, "color_scheme": "dark"},
 }
 
+_HARMLESS_MESSAGES = (
+    "Autofocus processing was blocked",  # htmx has focused a field of a new page before the browser did
+    # A newer request has cancelled a slow one. A failed request also logs htmx:sendError or htmx:timeout.
+    "htmx:afterRequest",
+    "htmx:sendAbort",
+)
+
 
 @contextmanager
 def new_page(browser: Browser, *, has_errors: bool = False, **options: Any) -> Iterator[Page]:
@@ -50,8 +57,7 @@ def new_page(browser: Browser, *, has_errors: bool = False, **options: Any) -> I
     page.on("request", note_host)
     yield page
     context.close()
-    # Chromium logs a note if htmx focuses a field of a new page before the browser does.
-    assert has_errors or not [text for text in complaints if not text.startswith("Autofocus processing was blocked")]
+    assert has_errors or not [text for text in complaints if not text.startswith(_HARMLESS_MESSAGES)]
     assert hosts == {"127.0.0.1"}
 
 
