@@ -428,10 +428,10 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
             ("2999-01-01T00:00", "There is nothing to undo"),
             ("2020-01-01T00:00", "This will be undone"),
         ):
-            page.get_by_label("Undo everything since").fill(since)
+            page.get_by_label("Undo their changes since").fill(since)
             expect(page.get_by_text(text).first).to_be_visible()
         _check(page)
-        page.get_by_role("button", name="Undo everything since Jan 1, 2020").click()
+        page.get_by_role("button", name="Undo their changes since Jan 1, 2020").click()
         expect(page.get_by_text("Undid the changes to 120 links.")).to_be_visible(timeout=30_000)
         _check(page)
     with httpx.Client(base_url=system.shortener, headers={"X-Api-Key": API_KEY}) as client:

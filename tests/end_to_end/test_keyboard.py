@@ -11,6 +11,20 @@ from tests.end_to_end.test_dashboard import LOOKS, _check, message_about, new_pa
 from tests.end_to_end.test_link_list import open_list
 
 
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_the_first_link_skips_the_navigation(chromium: Browser, system: System, has_scripts: bool) -> None:
+    with new_page(chromium, java_script_enabled=has_scripts) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/keys")
+        skip = page.get_by_role("link", name="Skip to content")
+        expect(skip).not_to_be_in_viewport()
+        page.keyboard.press("Tab")
+        expect(skip).to_be_in_viewport()
+        page.keyboard.press("Enter")
+        page.keyboard.press("Tab")
+        expect(page.get_by_label("Who uses the key?")).to_be_focused()
+
+
 def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
     with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
         rows = open_list(page, system, 2)

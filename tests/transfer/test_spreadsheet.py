@@ -239,3 +239,9 @@ def test_an_export_has_no_formulas_with_either_separator(text: str, separator: s
     table = format_rows([["cat", escape_formula(text), "dog"]])
     cells = [cell for row in csv.reader(io.StringIO(table, newline=""), delimiter=separator) for cell in row]
     assert [cell for cell in cells if cell.lstrip("\t").startswith(("=", "+", "-", "@"))] == []
+
+
+@pytest.mark.parametrize("name", ["Campaign title", "Page title"])
+def test_other_names_of_the_title_are_recognised(name: str) -> None:
+    [row] = read_links(f"url,{name}\nhttps://example.com/,Spring\n", UTC)
+    assert isinstance(row.link, NewLink) and row.link.title == "Spring"

@@ -53,7 +53,7 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     assert f"{ANA} created bird https://example.com/" in text_of(page)
     assert "the title" not in page.text
     assert "Restore dog" in (await browser.get(follow(page, "dog"))).text
-    created = httpx.URL(follow(page, "Show all their links"))
+    created = httpx.URL(follow(page, "Show the links they created"))
     assert await found(browser, **created.params) == ["bird"]
 
 
@@ -80,8 +80,9 @@ async def test_without_a_name_the_activity_of_everybody_is_shown(
         ("en", Change(title="<b>", enabled=False), "key ci disabled cat; changed the title from “Cat” to “<b>”"),
         ("en", Change(title="<b>"), "key ci changed the title of cat from “Cat” to “<b>”"),
         ("en", Change(forward_path=True), "key ci turned on forwarding to subpages for cat"),
+        ("en", Change(title=None), "key ci removed the title of cat (was “Cat”)"),
         ("de", Change(enabled=False), "Schlüssel ci hat cat deaktiviert"),
-        ("ja", Change(note="x"), "cat のメモを「x」に設定しました"),
+        ("ja", Change(note="x"), "catのメモを「x」に設定しました"),
     ],
 )
 async def test_a_row_is_a_sentence_that_names_the_link_once(
@@ -169,7 +170,7 @@ async def test_a_date_that_cannot_be_restored_does_not_prevent_the_rest(
         await links.service.update(ADMIN, "cat", Change(expires_at=clock.at + timedelta(hours=1)), NO_HOSTS)
     page = await press(browser, await browser.get("/ui/activity?name=ci"), "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
-    assert "Part of this change must be undone manually." in page.text and "cat undone" not in text_of(page)
+    assert "Part of this change must be undone manually." in page.text and ">undone<" not in page.text
 
 
 async def test_a_deleted_link_can_be_restored_with_its_earlier_target(browser: httpx.AsyncClient, links: Links) -> None:

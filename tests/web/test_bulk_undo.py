@@ -66,6 +66,20 @@ async def live_links(links: Links, *codes: str) -> Mapping[str, Link]:
     }
 
 
+async def test_the_result_shows_the_restored_targets_and_leads_to_all_changes(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    codes = [f"link{number:02}" for number in range(12)]
+    since = await create(links, clock, *codes)
+    await create(links, clock, "prize", by=INTRUDER)
+    for code in codes:
+        await links.service.update(INTRUDER, code, Change(EVIL), NO_HOSTS)
+    result = await confirm(browser, await preview(browser, since))
+    assert len(re.findall(rf"link\d\d Target: {GOOD}", text_of(result))) == 10 and "prize" not in result.text
+    changes = text_of(await browser.get(follow(result, "Show everything that the undo changed")))
+    assert changes.count(f"After: {GOOD}") == 12 and "disabled prize" in changes
+
+
 async def test_everything_since_a_chosen_action_is_undone(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
@@ -119,7 +133,7 @@ async def test_skipped_links_are_left_unchanged(browser: httpx.AsyncClient, link
     for label in ("Skip: cat", "Skip: bird", "Skip: dog", "Do not skip: dog"):
         page = await toggle(browser, page, label)
     assert f"cat will not be changed key ci changed the target Before: {GOOD} After: {EVIL}" in text_of(page)
-    assert "Will be reverted 2 links" in text_of(page) and "Undo all other changes since" in text_of(page)
+    assert "Will be reverted 2 links" in text_of(page) and "Undo their other changes since" in text_of(page)
 
     result = text_of(await confirm(browser, page))
     assert "Undid the changes to 2 links." in result

@@ -107,7 +107,7 @@ async def test_the_page_of_a_link_describes_its_changes(browser: httpx.AsyncClie
         "Show what else ana@example.org has changed "
         "Nov 23, 2026, 11:05 ana@example.org set the note to “never”; changed the tags from “pets” to “cats, pets” "
         "Nov 23, 2026, 11:04 ana@example.org set the expiry date to Nov 23, 2030, 11:00 "
-        "Nov 23, 2026, 11:03 ana@example.org enabled the link; removed the title “Cat” "
+        "Nov 23, 2026, 11:03 ana@example.org enabled the link; removed the title (was “Cat”) "
         "Nov 23, 2026, 11:02 ana@example.org disabled the link; set the title to “Cat” "
         "Nov 23, 2026, 11:01 ana@example.org changed the target "
         "Before: https://example.com/ After: https://example.org/%3Cb%3E Restore the old target… "

@@ -219,6 +219,21 @@ async def test_renaming_warns_of_a_merge_only_if_the_new_tag_exists(
     assert ("the two tags will be merged" in text_of(renaming)) == is_merged
 
 
+@pytest.mark.parametrize(("campaign", "is_warned"), [("Sale", True), ("other", False)])
+async def test_renaming_the_tag_of_a_campaign_warns_that_new_links_get_the_old_tag(
+    browser: httpx.AsyncClient, campaign: str, is_warned: bool
+) -> None:
+    await shorten(browser, f"https://example.com/?utm_campaign={campaign}", tags="sale")
+    renaming = await change(browser, "/ui/change?tag=sale", action="rename_tag", tag="spring", all="yes")
+    assert ("will get the tag “sale” again" in text_of(renaming)) == is_warned
+
+
+async def test_renaming_a_tag_that_has_lost_its_links_leads_to_all_tags(browser: httpx.AsyncClient) -> None:
+    form = {"action": "rename_tag", "tag": "spring", "all": "yes", "on_tag_page": "yes", "total": "1"}
+    renamed = await change(browser, "/ui/change?tag=gone", **form)
+    assert renamed.headers["Location"] == "/ui/tags?done=rename_tag&count=0"
+
+
 async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.AsyncClient) -> None:
     """Even if the list shows only some of them because of a search."""
     renaming = await change(browser, "/ui/change?tag=sale&q=cat3", action="rename_tag", tag="Spring", all="yes")
@@ -319,3 +334,9 @@ async def test_the_size_and_the_colours_of_a_qr_code_can_be_chosen(browser: http
     assert "The colour must be much darker than the background" in await result_of(browser, yellow)
     form = (await browser.get(yellow.headers["Location"])).text
     assert all(text in form for text in ('value="#ffff00"', 'value="300"', 'value="H" selected'))
+
+
+async def test_a_view_that_a_change_has_emptied_does_not_report_a_failed_search(browser: httpx.AsyncClient) -> None:
+    await change(browser, action="delete", code="dog")
+    restored = await change(browser, "/ui/change?state=deleted&q=dog", action="restore", code="dog")
+    assert "No links are left in this view." in text_of(await browser.get(restored.headers["Location"]))

@@ -39,7 +39,7 @@ _NAMES = {
     "expired_url": Message("the target after expiry"),
     "forward_query": Message("the forwarding of tracking parameters"),
 }
-# Translators: %(link)s is a code, a number of links, or this text
+# Translators: the object in "disabled %(link)s" and similar texts
 _THE_LINK = Message("the link")
 _FORWARDING = Message("forwarding to subpages")
 _ACCOUNT_ACTIONS: Mapping[str, Message] = {
@@ -68,11 +68,11 @@ def describe(
     value comes first, followed by the one that will be restored. If `link` is given, the first change names it:
     `changed the title of /shoes from …`.
     """
-    parts = []
+    parts: list[Message] = []
     for name, (before, after) in fields.items():
         named_link = "" if parts else link
         if name in ("deleted_at", "enabled", "forward_path"):
-            parts.append(_describe_switch(name, named_link, is_on=bool(after)))
+            parts.append(_describe_switch(name, named_link, is_set=bool(after)))
             continue
         label = _label(_NAMES.get(name, name), named_link)
         old, new = (_format(name, value, zone, max_text_length) for value in (before, after))
@@ -114,21 +114,22 @@ def _label(field: str, link: str) -> str:
     return translate_to_html(Message("%(field)s of %(link)s", field=field, link=link)) if link else field
 
 
-def _describe_switch(name: str, link: str, *, is_on: bool) -> Message:
+def _describe_switch(name: str, link: str, *, is_set: bool) -> Message:
     if name == "forward_path":
         label = translate_to_html(Message("forwarding to subpages for %(link)s", link=link)) if link else _FORWARDING
-        return Message("turned on %(field)s", field=label) if is_on else Message("turned off %(field)s", field=label)
+        return Message("turned on %(field)s", field=label) if is_set else Message("turned off %(field)s", field=label)
     link = link or _THE_LINK
     if name == "enabled":
-        return Message("enabled %(link)s", link=link) if is_on else Message("disabled %(link)s", link=link)
-    return Message("deleted %(link)s", link=link) if is_on else Message("restored %(link)s", link=link)
+        # Translators: %(link)s is a code, a number of links, or "the link"
+        return Message("enabled %(link)s", link=link) if is_set else Message("disabled %(link)s", link=link)
+    return Message("deleted %(link)s", link=link) if is_set else Message("restored %(link)s", link=link)
 
 
 def _describe_field(label: str, old: str, new: str) -> Message:
     if not old:
         return Message("set %(field)s to %(new)s", field=label, new=new)
     if not new:
-        return Message("removed %(field)s %(old)s", field=label, old=old)
+        return Message("removed %(field)s (was %(old)s)", field=label, old=old)
     return Message("changed %(field)s from %(old)s to %(new)s", field=label, old=old, new=new)
 
 

@@ -25,11 +25,13 @@ from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
 from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render, tag_url
+from urlshortener.web.dashboard.utm_parameters import has_campaign
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
+_LINKS_CHECKED_FOR_CAMPAIGN = 25
 _FIELDS_OF_A_STEP = ("action", "tag", "end", "expired_url", "zone", "asked_at", "on_tag_page")
 
 # The actions for many links, and the message that the list shows after each.
@@ -105,11 +107,12 @@ class FailedChange:
     fields: Mapping[str, str] = field(default_factory=dict)
     tag_message: str = ""  # for the form that renames a tag
     tag: str = ""
+    on_tag_page: bool = False  # whether the change began on the page of the tag
 
     @classmethod
     def from_form(cls, message: str, form: Mapping[str, str], codes: Sequence[str]) -> "FailedChange":
         if form.get("action") in _TAG_ACTIONS:
-            return cls(tag_message=message, tag=form.get("tag", ""))
+            return cls(tag_message=message, tag=form.get("tag", ""), on_tag_page=bool(form.get("on_tag_page")))
         return cls(message, codes, form)
 
 
@@ -207,7 +210,7 @@ class ChangePages:
         if after is None or "total" not in form:
             count = await self._links.count_changes(principal, selection, change, own_hosts)
             if "total" not in form or count > parse_count(form["total"]):  # ask again if more links match by now
-                return await _confirmation(view, form, count, merges_tags=await self._merges_tags(principal, form))
+                return await self._confirm(principal, view, form, count)
         changed = await self._links.change_many(principal, selection, change, own_hosts, after)
         count = parse_count(form.get("count", "0")) + changed.count
         if changed.next is None:
@@ -216,9 +219,21 @@ class ChangePages:
         total = max(parse_count(form["total"]), count)
         return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
 
-    async def _merges_tags(self, principal: Principal, form: Mapping[str, str]) -> bool:
-        """Whether the form renames a tag, and some link already has the new name."""
-        return form["action"] == "rename_tag" and await self._links.count(principal, LinkFilter(tag=form["tag"]), 1) > 0
+    async def _confirm(self, principal: Principal, view: ListView, form: Mapping[str, str], total: int) -> Response:
+        """Ask whether to change all these links."""
+        is_rename, back_url = form["action"] == "rename_tag", _back_url(view, form)
+        values = {
+            "merges_tags": is_rename and await self._links.count(principal, LinkFilter(tag=form["tag"]), 1) > 0,
+            "is_campaign": is_rename and await self._is_campaign(principal, view.tag),
+        }
+        response = await _step("confirm_change.html", view, form, total, {}, back_url=back_url, **values)
+        response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
+        return response
+
+    async def _is_campaign(self, principal: Principal, tag: str) -> bool:
+        """Whether the tag is the UTM campaign of one of its newest links."""
+        page = await self._links.list(principal, _LINKS_CHECKED_FOR_CAMPAIGN, None, LinkFilter(tag=tag))
+        return has_campaign(page.links, normalise_tag(tag))
 
     def _view(self, request: Request) -> ListView:
         return ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request))
@@ -267,14 +282,6 @@ def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
     return dataclasses.replace(view.selection, created_before=min(end, view.selection.created_before or end))
 
 
-async def _confirmation(view: ListView, form: Mapping[str, str], total: int, *, merges_tags: bool) -> Response:
-    """Ask whether to change all these links."""
-    back_url = _back_url(view, form)
-    response = await _step("confirm_change.html", view, form, total, {}, merges_tags=merges_tags, back_url=back_url)
-    response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
-    return response
-
-
 async def _progress(view: ListView, form: Mapping[str, str], *, total: int, count: int, cursor: str) -> Response:
     """Show how many links are changed. With JavaScript, the page submits its form at once to continue."""
     response = await _step("change_progress.html", view, form, total, {"count": str(count), "cursor": cursor})
@@ -305,11 +312,12 @@ def _finished(
 
 
 def _finished_tag(form: Mapping[str, str], count: int) -> Response:
-    """After a tag was renamed or deleted, return to the kind of page on which the change began."""
+    """Redirect to the page of the renamed tag, or to all tags. A change that began in the list returns to it."""
     new_name = form["tag"] if form["action"] == "rename_tag" else ""
     if not form.get("on_tag_page"):
         return _finished(ListView(tag=new_name), form["action"], count)
-    return redirect(ListView().url_of(tag_url(new_name) if new_name else TAGS, done=form["action"], count=count))
+    path = tag_url(new_name) if new_name and count else TAGS  # a tag without links has no page
+    return redirect(ListView().url_of(path, done=form["action"], count=count))
 
 
 def _back_url(view: ListView, form: Mapping[str, str]) -> str:

@@ -38,7 +38,7 @@ from urlshortener.web.dashboard.downloads import csv_download, download_clicks
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, is_scripted, reader_zone, render, tag_url
-from urlshortener.web.dashboard.utm_parameters import parameters_of
+from urlshortener.web.dashboard.utm_parameters import has_campaign
 
 _DEFAULT_PERIOD = "30d"
 _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the query parameter `csv`
@@ -176,7 +176,6 @@ class GroupPages:
     ) -> Response:
         if is_partial(request):
             return refresh(request, part)
-        campaigns = (parameters_of(link.target).get("utm_campaign", "").lower() for link in links.values())
         return await render(
             "group.html",
             message=tag_message(request.query_params),
@@ -185,7 +184,7 @@ class GroupPages:
             periods={**self._clicks.group_periods(), ALL_TIME: Message("All time")} if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None),
             group=group,
-            is_campaign=group is not None and group.tag in campaigns,
+            is_campaign=group is not None and has_campaign(links.values(), group.tag),
             all_links=ListView(),
         )
 

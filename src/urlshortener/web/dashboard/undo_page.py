@@ -29,6 +29,7 @@ SKIP = f"{UNDO}/skip"
 
 _MAX_SHOWN_PLANS = 20
 _MAX_LISTED_FOR_REVIEW = 20
+_MAX_LISTED_AS_UNDONE = 10
 _MAX_SKIPPED = 20
 _CODE_SEPARATOR = "#"  # no code contains it
 _MAX_PAUSE = timedelta(minutes=2)  # a longer one ends a burst of actions
@@ -55,6 +56,7 @@ class _Progress:
     undone: int
     incomplete: int
     review: Sequence[str]  # the codes of the first incomplete links
+    examples: Sequence[str]  # the codes of the first links whose changes were undone
     cursor: ChangeCursor | None
 
     @classmethod
@@ -63,17 +65,21 @@ class _Progress:
         values = dict(fields)
         disabled, undone, incomplete = (parse_count(values.get(n, "0")) for n in ("disabled", "undone", "incomplete"))
         review = [code for name, code in fields if name == "review"][:_MAX_LISTED_FOR_REVIEW]
-        return cls(disabled, undone, incomplete, review, parse_change_cursor(values.get("cursor", "")))
+        examples = [code for name, code in fields if name == "example"][:_MAX_LISTED_AS_UNDONE]
+        return cls(disabled, undone, incomplete, review, examples, parse_change_cursor(values.get("cursor", "")))
 
     def after(self, step: UndoStep, review: Sequence[UndoPlan]) -> "_Progress":
         urgent = [plan.link.code for plan in review if plan.may_be_hijacked]
         others = [plan.link.code for plan in review if not plan.may_be_hijacked]
         disabled = sum(plan.is_new for plan in step.plans) - sum(plan.is_new for plan in review)
+        incomplete = {*urgent, *others}
+        undone = [plan.link.code for plan in step.plans if not plan.is_new and plan.link.code not in incomplete]
         return _Progress(
             self.disabled + disabled,
-            self.undone + len(step.plans) - disabled - len(review),
+            self.undone + len(undone),
             self.incomplete + len(review),
             [*urgent, *self.review, *others][:_MAX_LISTED_FOR_REVIEW],
+            [*self.examples, *undone][:_MAX_LISTED_AS_UNDONE],
             step.next,
         )
 
@@ -81,7 +87,8 @@ class _Progress:
     def fields(self) -> Sequence[tuple[str, object]]:
         counts = [("disabled", self.disabled), ("undone", self.undone), ("incomplete", self.incomplete)]
         cursor = [("cursor", format_change_cursor(self.cursor))] if self.cursor else []
-        return [*counts, *(("review", code) for code in self.review), *cursor]
+        codes = [*(("review", code) for code in self.review), *(("example", code) for code in self.examples)]
+        return [*counts, *codes, *cursor]
 
 
 class UndoPage:
@@ -121,6 +128,7 @@ class UndoPage:
                 credentials=credentials,
                 done=done,
                 links=links.values(),
+                undone_links=(await self._links.get_many(principal, done.examples)).values(),
                 skipped_links=skipped_links.values(),
                 preview_url=_url(scope),
                 undo_author=UNDO_NAME_PREFIX + principal.name,

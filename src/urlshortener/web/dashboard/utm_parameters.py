@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from urllib.parse import parse_qsl, quote, urlencode
 
@@ -57,6 +57,11 @@ class Campaigns:
         """Put the parameters of a new link first."""
         if new := parameters_of(url):
             self._found = [new, *(each for each in self._found if each != new)][:_MAX_CAMPAIGNS]
+
+
+def has_campaign(links: Iterable[Link], tag: str) -> bool:
+    """Whether the UTM campaign of one of the links has the same name as the tag."""
+    return any(parameters_of(link.target).get("utm_campaign", "").lower() == tag for link in links)
 
 
 def parameters_of(url: str) -> dict[str, str]:

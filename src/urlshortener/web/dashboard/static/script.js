@@ -358,7 +358,8 @@ document.addEventListener("click", (event) => {
   const link = event.target.closest("a[href^='#']");
   if (!link) return;
   event.preventDefault();
-  const target = document.querySelector(link.hash);
+  const target = document.querySelector(link.matches(".skip-link") ? "main h1" : link.hash);
+  if (target.tabIndex < 0) target.tabIndex = -1; // makes a heading focusable
   target.focus({ preventScroll: true });
   target.scrollIntoView();
 });
