@@ -244,7 +244,13 @@ class FakeLinkRepository:
     async def rename_created_tag(self, old: str, new: str, *, space: str = "") -> None:
         """Do nothing: this repository has no tags without links."""
 
-    async def delete_created_tag(self, name: str, *, space: str = "") -> None:
+    async def record_tag_rename(self, old: str, new: str, *, space: str = "") -> None:
+        """Do nothing: this repository does not remember previous names."""
+
+    async def find_new_tag_name(self, old: str, *, space: str = "") -> str | None:
+        raise NotImplementedError
+
+    async def forget_tag(self, name: str, *, space: str = "") -> None:
         raise NotImplementedError
 
     async def page(

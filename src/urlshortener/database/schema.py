@@ -219,6 +219,16 @@ created_tags = Table(
     PrimaryKeyConstraint("space", "name", name="created_tags_pkey"),
 )
 
+# The previous names of tags, each with the current one. A row is ignored while a link has the old name.
+renamed_tags = Table(
+    "renamed_tags",
+    metadata,
+    Column("space", Bytewise, nullable=False),
+    Column("old_name", Bytewise, nullable=False),
+    Column("new_name", Bytewise, nullable=False),
+    PrimaryKeyConstraint("space", "old_name", name="renamed_tags_pkey"),
+)
+
 # The history of links. A change of a link increments its version, so the version identifies the change.
 link_changes = Table(
     "link_changes",

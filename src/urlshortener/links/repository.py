@@ -203,8 +203,16 @@ class LinkRepository(Protocol):
         """Rename a tag if it was stored with `create_tag`. The new name may already exist. No link is changed."""
         ...
 
-    async def delete_created_tag(self, name: str, *, space: str = "") -> None:
-        """Undo `create_tag`, if the tag exists. No link is changed."""
+    async def record_tag_rename(self, old: str, new: str, *, space: str = "") -> None:
+        """Store the new name of a tag. It is forgotten if the old name is created or deleted. No link is changed."""
+        ...
+
+    async def find_new_tag_name(self, old: str, *, space: str = "") -> str | None:
+        """Return the current name of a tag after one or more renames. Return None while a link has the old name."""
+        ...
+
+    async def forget_tag(self, name: str, *, space: str = "") -> None:
+        """Undo `create_tag`, if the tag exists, and forget renames from and to it. No link is changed."""
         ...
 
     async def page(

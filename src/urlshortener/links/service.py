@@ -318,9 +318,24 @@ class LinkService:
             changed = await self._writer.change_tagged(
                 old, change, self._now(), space=principal.space, by=principal.name
             )
-        if not changed and not await self._has_tag(principal.space, new):
+        if changed:  # otherwise, a concurrent request may have given the links another name
+            await self._repository.record_tag_rename(old, new, space=principal.space)
+        elif not await self._has_tag(principal.space, new):
             raise NotFound(Message("No link has this tag."))
         return changed
+
+    async def finish_tag_rename(self, principal: Principal, tag: str, name: str) -> None:
+        """Complete a rename after `change_many` has changed the links of a tag. Raises InvalidBody."""
+        principal.require(Role.EDITOR)
+        old, new = normalise_tag(tag), normalise_tag(name, "name")
+        if old != new:
+            await self._repository.rename_created_tag(old, new, space=principal.space)
+            await self._repository.record_tag_rename(old, new, space=principal.space)
+
+    async def find_new_tag_name(self, principal: Principal, tag: str) -> str | None:
+        """Return the current name of a renamed tag, or None while a link has the old name. Raises InvalidBody."""
+        principal.require(Role.VIEWER)
+        return await self._repository.find_new_tag_name(normalise_tag(tag), space=principal.space)
 
     async def _has_tag(self, space: str, tag: str) -> bool:
         is_created = tag in await self._repository.created_tags(space=space)
@@ -330,7 +345,7 @@ class LinkService:
         """Delete a tag, and remove it from all links. Raises InvalidBody, or Incomplete like `rename_tag`."""
         principal.require(Role.EDITOR)
         tag = normalise_tag(tag)
-        await self._repository.delete_created_tag(tag, space=principal.space)
+        await self._repository.forget_tag(tag, space=principal.space)
         change = BulkChange(remove_tags=(tag,))
         await self._writer.change_tagged(tag, change, self._now(), space=principal.space, by=principal.name)
 

@@ -34,7 +34,17 @@ from urlshortener.links.sql_changes import lock_links, write_links
 from urlshortener.links.sql_history import read_activity, read_histories, read_history, record_changes
 from urlshortener.links.sql_lists import SqlLinkLists
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE, FilterConditions
-from urlshortener.links.sql_tags import delete_tag, insert_tag, read_counts, read_sizes, read_summaries, read_tags
+from urlshortener.links.sql_tags import (
+    delete_tag,
+    forget_tag,
+    insert_tag,
+    read_counts,
+    read_new_name,
+    read_sizes,
+    read_summaries,
+    read_tags,
+    record_rename,
+)
 from urlshortener.links.tags import TagSummary
 from urlshortener.links.target_url import is_safe_location
 from urlshortener.messages import Message
@@ -402,8 +412,14 @@ class SqlLinkRepository:
 
         await self._database.write(work)
 
-    async def delete_created_tag(self, name: str, *, space: str = "") -> None:
-        await self._database.write(lambda connection: delete_tag(connection, space, name))
+    async def record_tag_rename(self, old: str, new: str, *, space: str = "") -> None:
+        await self._database.write(lambda connection: record_rename(connection, self._database, space, old, new))
+
+    async def find_new_tag_name(self, old: str, *, space: str = "") -> str | None:
+        return await self._database.read(lambda connection: read_new_name(connection, space, old))
+
+    async def forget_tag(self, name: str, *, space: str = "") -> None:
+        await self._database.write(lambda connection: forget_tag(connection, space, name))
 
     async def find_created(
         self, first_key: str, last_key: str, limit: int | None = None, *, space: str = ""

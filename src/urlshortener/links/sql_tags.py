@@ -4,11 +4,11 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import accumulate
 
-from sqlalchemy import Select, Text, delete, func, literal, select
+from sqlalchemy import Select, Text, delete, func, literal, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.database.base import Database, fetch_all
-from urlshortener.database.schema import created_tags, link_tags
+from urlshortener.database.schema import created_tags, link_tags, renamed_tags
 from urlshortener.links.bulk_change import TagCount
 from urlshortener.links.tags import TagSummary
 
@@ -78,6 +78,42 @@ async def insert_tag(connection: AsyncConnection, database: Database, space: str
     insert = database.insert(created_tags, ["space", "name"])
     upsert = insert.on_conflict_do_update(index_elements=["space", "name"], set_={"name": insert.excluded.name})
     await connection.execute(upsert, database.parameters([{"space": space, "name": name}]))
+    await _forget_rename(connection, space, name)
+
+
+async def record_rename(connection: AsyncConnection, database: Database, space: str, old: str, new: str) -> None:
+    """Implements `LinkRepository.record_tag_rename`."""
+    await _forget_rename(connection, space, new)
+    await connection.execute(update(renamed_tags).filter_by(space=space, new_name=old).values(new_name=new))
+    row = {"space": space, "old_name": old, "new_name": new}
+    insert = database.insert(renamed_tags, list(row))
+    upsert = insert.on_conflict_do_update(
+        index_elements=["space", "old_name"], set_={"new_name": insert.excluded.new_name}
+    )
+    await connection.execute(upsert, database.parameters([row]))
+
+
+async def read_new_name(connection: AsyncConnection, space: str, old: str) -> str | None:
+    """Implements `LinkRepository.find_new_tag_name`."""
+    statement = select(renamed_tags.c.new_name).filter_by(space=space, old_name=old)
+    name: str | None = await connection.scalar(statement.where(_any_link(space, old).scalar_subquery().is_(None)))
+    return name
+
+
+async def forget_tag(connection: AsyncConnection, space: str, name: str) -> None:
+    """Implements `LinkRepository.forget_tag`."""
+    await delete_tag(connection, space, name)
+    await _forget_rename(connection, space, name)
+    await connection.execute(delete(renamed_tags).filter_by(space=space, new_name=name))
+
+
+async def _forget_rename(connection: AsyncConnection, space: str, old: str) -> None:
+    await connection.execute(delete(renamed_tags).filter_by(space=space, old_name=old))
+
+
+def _any_link(space: str, tag: str) -> Select[str]:
+    """Select the code of one link with a tag. The order keeps PostgreSQL from scanning the table."""
+    return select(link_tags.c.code).filter_by(space=space, tag=tag).order_by(link_tags.c.clicks).limit(1)
 
 
 async def delete_tag(connection: AsyncConnection, space: str, name: str) -> bool:
