@@ -44,11 +44,11 @@ def test_numbers_move_without_disturbing_the_reader(chromium: Browser, system: S
         expect(page.get_by_role("columnheader", name="Hour")).to_be_visible()
         expect(first_day).to_have_value("2026-01-02")
         expect(first_day).to_be_focused()
-        page.get_by_label("Update the numbers").uncheck()
+        page.get_by_label("Update automatically").uncheck()
         click(system, code)
         page.wait_for_timeout(7_000)  # longer than the time between two refreshes
         expect(clicks_by_people(page)).to_have_text("2")
-        page.get_by_label("Update the numbers").check()
+        page.get_by_label("Update automatically").check()
         expect(clicks_by_people(page)).to_have_text("3", timeout=20_000)
 
 
@@ -241,12 +241,25 @@ def test_the_links_of_a_campaign_are_created_and_found_on_a_phone(chromium: Brow
         page.get_by_role("link", name="Tags", exact=True).click()
         page.get_by_role("row", name="best seller 2 links 0").get_by_role("link", name="best seller").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Tag “best seller”")
-        page.get_by_text("Rename or delete this tag").click()
+        page.get_by_text("Edit tag").click()
         page.get_by_label("Name of the tag").fill("bargain")
         page.keyboard.press("Enter")
         page.get_by_role("button", name="Rename the tag “best seller” to “bargain”").click()
         expect(page.get_by_text("Renamed the tag of 2 links.")).to_be_visible()
         expect(page.get_by_role("heading", level=1)).to_have_text("Tag “bargain”")
+
+
+def test_a_tag_is_renamed_from_the_list_of_tags(chromium: Browser, system: System) -> None:
+    create_link(system, tags=["a typo"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Tags", exact=True).click()
+        page.get_by_role("link", name="Edit: a typo").click()
+        page.wait_for_url("**edit=1")
+        expect(page.get_by_label("Name of the tag")).to_be_focused()
+        page.keyboard.type("a fix\n")
+        page.get_by_role("button", name="Rename the tag “a typo” to “a fix”").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Tag “a fix”")
 
 
 def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> None:

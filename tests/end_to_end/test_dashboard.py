@@ -308,7 +308,7 @@ def test_the_live_page_can_be_paused(chromium: Browser, system: System) -> None:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/live")
         for is_checked in (False, True):
-            page.get_by_label("Update the numbers").set_checked(is_checked)
+            page.get_by_label("Update automatically").set_checked(is_checked)
             assert page.evaluate(f"({is_sent})(document.getElementById('live'))") is is_checked
 
 

@@ -104,7 +104,7 @@ def test_going_back_from_a_confirmation_shows_the_list(chromium: Browser, system
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?tag=old+name")
-        page.get_by_text("Rename or delete this tag").click()
+        page.get_by_text("Edit tag").click()
         page.get_by_role("button", name="Delete the tag").click()
         expect(page.get_by_role("heading", name="Remove the tag “old name” from 1 link?")).to_be_visible()
         page.go_back()
@@ -353,11 +353,29 @@ def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, 
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?q={code}")
-        for part in (".name > a", ".clicks", ".trend svg", ".target", ".title", ".tag"):
+        for part in (".name > a", ".clicks", ".trend svg", ".target", ".title"):
             expect(page.locator(f".links {part}")).to_be_in_viewport(ratio=1)
         page.get_by_text("Filter and sort").click()
         page.get_by_label("Order").select_option("Last click")
         expect(page.locator(".links .last")).to_be_visible()
+
+
+def test_a_phone_shows_the_title_and_the_source_instead_of_the_target(chromium: Browser, system: System) -> None:
+    create_link(system, url="https://example.com/untitled", tags=["two lines"])
+    create_link(system, url="https://example.com/titled?utm_source=flyer", title="Open day", tags=["two lines"])
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?tag=two+lines")
+        for text in ("example.com/untitled", "Open day", "flyer"):
+            expect(page.get_by_text(text, exact=True)).to_be_visible()
+        target = page.get_by_text("example.com/titled", exact=True)
+        expect(target).to_be_hidden()
+        page.get_by_role("button", name="More actions").first.click()
+        expect(page.get_by_text("https://example.com/titled?utm_source=flyer")).to_be_visible()
+        page.get_by_role("button", name="Disable", exact=True).click()
+        expect(page.locator(".links .tag:visible")).to_have_text(["two lines"])  # only changed links show their tags
+        page.get_by_role("searchbox").fill("titled")
+        expect(target).to_be_visible()
 
 
 def test_tag_fields_also_suggest_tags_that_are_not_on_the_page(chromium: Browser, system: System) -> None:

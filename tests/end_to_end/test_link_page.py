@@ -75,7 +75,7 @@ def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, 
         expect(page.get_by_text("leads to https://old.example/", exact=True)).to_be_visible()
         field.fill("https://typo.example/")
         page.once("dialog", lambda question: question.accept())
-        restore.click()
+        page.get_by_role("link", name="Undo the target change").click()
         expect(field).to_have_value(TARGET)
 
 

@@ -48,7 +48,7 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     assert follow(removed, "Activity") == url
 
     page = await browser.get(url)
-    assert "target of cat Before: https://example.com/ After: https://evil.example/ Mine" in text_of(page)
+    assert "target of cat (Mine) Before: https://example.com/ After: https://evil.example/" in text_of(page)
     assert "Undo this change to cat" in text_of(page)
     assert f"{ANA} created bird https://example.com/" in text_of(page)
     assert "the title" not in page.text
@@ -81,8 +81,8 @@ async def test_without_a_name_the_activity_of_everybody_is_shown(
         ("en", Change(title="<b>"), "key ci changed the title of cat from “Cat” to “<b>”"),
         ("en", Change(forward_path=True), "key ci turned on forwarding to subpages for cat"),
         ("en", Change(title=None), "key ci removed the title of cat (was “Cat”)"),
-        ("de", Change(enabled=False), "Schlüssel ci hat cat deaktiviert"),
-        ("ja", Change(note="x"), "catのメモを「x」に設定しました"),
+        ("de", Change(enabled=False), "Schlüssel ci hat cat (Cat) deaktiviert"),
+        ("ja", Change(note="x"), "cat (Cat)のメモを「x」に設定しました"),
     ],
 )
 async def test_a_row_is_a_sentence_that_names_the_link_once(
@@ -93,6 +93,7 @@ async def test_a_row_is_a_sentence_that_names_the_link_once(
     page = await browser.get("/ui/activity?name=ci", headers={"Accept-Language": language})
     assert sentence in text_of(page)
     assert follow(page, "cat") == "/ui/links/cat?tab=history"
+    assert "created_by=" not in page.text  # the key has created no links
 
 
 async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncClient, people: People) -> None:
@@ -309,7 +310,7 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
     repaired = text_of(await browser.get("/ui/activity?name=admin"))
-    assert "After: https://evil.example/ Cat undone" in repaired and repaired.count("Review and restore") == 1
+    assert "After: https://evil.example/ undone" in repaired and repaired.count("Review and restore") == 1
 
 
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
@@ -322,7 +323,7 @@ async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
         await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
     first = await browser.get("/ui/activity?name=ci")
     assert "Undo this change" not in first.text
-    assert text_of(first).count("it may also come from key ci.") == 20
+    assert text_of(first).count("key ci may have set it too.") == 20
     second = await browser.get(follow(first, "Earlier changes"))
     repaired = await press(browser, second, "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/good"

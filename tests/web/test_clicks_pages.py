@@ -64,11 +64,11 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
     assert figures(tag_page)["Clicks by people"] == "27"
     [action] = re.findall('<form class="actions" method="post" action="([^"]+)"', tag_page.text)
     question = await campaign.post(action, data={**hidden_fields(tag_page), "action": "rename_tag", "tag": "Easter"})
-    assert follow(question, "Cancel") == "/ui/tags/spring%20sale"
+    assert follow(question, "Cancel") == "/ui/tags/spring%20sale?period=30d"
     renamed = await campaign.post(action, data=hidden_fields(question), follow_redirects=True)
     assert renamed.url.path == "/ui/tags/easter" and "Renamed the tag of 2 links." in text_of(renamed)
     assert figures(renamed)["Clicks by people"] == "27"
-    assert "easter 2 links 0 pets 1 link 0 About" in text_of(await campaign.get("/ui/tags"))
+    assert "easter 2 links 0 pets 1 link 0 Edit About" in text_of(await campaign.get("/ui/tags"))
 
 
 async def test_deleting_a_tag_on_its_page_leads_to_the_remaining_tags(campaign: httpx.AsyncClient) -> None:
@@ -220,7 +220,7 @@ async def test_the_explanation_derives_the_number_of_the_period(
 ) -> None:
     await stats.record([access_event("cat", number, clock.at, user_agent="curl/8.0") for number in (100, 101)])
     page = await campaign.get("/ui/links/cat?period=7d&why=1")
-    assert "9 clicks in total − 2 by bots = 7 by people" in text_of(page)
+    assert "9 clicks − 2 by bots = 7 by people" in text_of(page)
 
 
 async def test_a_period_without_clicks_has_advice_instead_of_a_graph(campaign: httpx.AsyncClient) -> None:

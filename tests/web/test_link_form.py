@@ -141,7 +141,7 @@ async def test_the_page_of_a_disabled_link_says_who_disabled_it(browser: httpx.A
 async def test_the_old_target_is_offered_right_after_it_was_replaced(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/old", code="cat")
     saved = await save(browser, "cat", url="https://example.com/new")
-    url = httpx.URL(follow(await browser.get(saved.headers["Location"]), "Restore the old target…"))
+    url = httpx.URL(follow(await browser.get(saved.headers["Location"]), "Undo the target change…"))
     assert (await settings_form(browser, "cat", **url.params))["url"] == "https://example.com/old"
 
 

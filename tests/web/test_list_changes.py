@@ -219,19 +219,10 @@ async def test_renaming_warns_of_a_merge_only_if_the_new_tag_exists(
     assert ("the two tags will be merged" in text_of(renaming)) == is_merged
 
 
-@pytest.mark.parametrize(("campaign", "is_warned"), [("Sale", True), ("other", False)])
-async def test_renaming_the_tag_of_a_campaign_warns_that_new_links_get_the_old_tag(
-    browser: httpx.AsyncClient, campaign: str, is_warned: bool
-) -> None:
-    await shorten(browser, f"https://example.com/?utm_campaign={campaign}", tags="sale")
-    renaming = await change(browser, "/ui/change?tag=sale", action="rename_tag", tag="spring", all="yes")
-    assert ("will get the tag “sale” again" in text_of(renaming)) == is_warned
-
-
 async def test_renaming_a_tag_that_has_lost_its_links_leads_to_all_tags(browser: httpx.AsyncClient) -> None:
-    form = {"action": "rename_tag", "tag": "spring", "all": "yes", "on_tag_page": "yes", "total": "1"}
+    form = {"action": "rename_tag", "tag": "spring", "all": "yes", "tag_page_query": "period=7d", "total": "1"}
     renamed = await change(browser, "/ui/change?tag=gone", **form)
-    assert renamed.headers["Location"] == "/ui/tags?done=rename_tag&count=0"
+    assert renamed.headers["Location"] == "/ui/tags?period=7d&done=rename_tag&count=0"
 
 
 async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.AsyncClient) -> None:

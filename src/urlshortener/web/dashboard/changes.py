@@ -20,19 +20,18 @@ from urlshortener.links.tags import normalise_tag, split_tags
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES, TAGS
+from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
 from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render, tag_url
-from urlshortener.web.dashboard.utm_parameters import has_campaign
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
-_LINKS_CHECKED_FOR_CAMPAIGN = 25
-_FIELDS_OF_A_STEP = ("action", "tag", "end", "expired_url", "zone", "asked_at", "on_tag_page")
+_FIELDS_OF_A_STEP = ("action", "tag", "end", "expired_url", "zone", "asked_at", "tag_page_query")
 
 # The actions for many links, and the message that the list shows after each.
 _ACTIONS = {
@@ -107,12 +106,12 @@ class FailedChange:
     fields: Mapping[str, str] = field(default_factory=dict)
     tag_message: str = ""  # for the form that renames a tag
     tag: str = ""
-    on_tag_page: bool = False  # whether the change began on the page of the tag
+    tag_page_query: str = ""  # the query of the page of the tag, if the change began there
 
     @classmethod
     def from_form(cls, message: str, form: Mapping[str, str], codes: Sequence[str]) -> "FailedChange":
         if form.get("action") in _TAG_ACTIONS:
-            return cls(tag_message=message, tag=form.get("tag", ""), on_tag_page=bool(form.get("on_tag_page")))
+            return cls(tag_message=message, tag=form.get("tag", ""), tag_page_query=form.get("tag_page_query", ""))
         return cls(message, codes, form)
 
 
@@ -214,26 +213,27 @@ class ChangePages:
         changed = await self._links.change_many(principal, selection, change, own_hosts, after)
         count = parse_count(form.get("count", "0")) + changed.count
         if changed.next is None:
-            is_tag_action = form["action"] in _TAG_ACTIONS
-            return _finished_tag(form, count) if is_tag_action else _finished(view, form["action"], count)
+            return await self._finish(principal, view, form, count)
         total = max(parse_count(form["total"]), count)
         return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
+
+    async def _finish(self, principal: Principal, view: ListView, form: Mapping[str, str], count: int) -> Response:
+        """Leave the page after the last step. A tag can exist without links, so it is renamed or deleted separately."""
+        if form["action"] not in _TAG_ACTIONS:
+            return _finished(view, form["action"], count)
+        if count and form["action"] == "rename_tag":
+            await self._links.finish_tag_rename(principal, view.tag, form["tag"])
+        elif count:
+            await self._links.delete_tag(principal, view.tag)
+        return _finished_tag(form, count)
 
     async def _confirm(self, principal: Principal, view: ListView, form: Mapping[str, str], total: int) -> Response:
         """Ask whether to change all these links."""
         is_rename, back_url = form["action"] == "rename_tag", _back_url(view, form)
-        values = {
-            "merges_tags": is_rename and await self._links.count(principal, LinkFilter(tag=form["tag"]), 1) > 0,
-            "is_campaign": is_rename and await self._is_campaign(principal, view.tag),
-        }
-        response = await _step("confirm_change.html", view, form, total, {}, back_url=back_url, **values)
+        merges_tags = is_rename and await self._links.count(principal, LinkFilter(tag=form["tag"]), 1) > 0
+        response = await _step("confirm_change.html", view, form, total, {}, back_url=back_url, merges_tags=merges_tags)
         response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
         return response
-
-    async def _is_campaign(self, principal: Principal, tag: str) -> bool:
-        """Whether the tag is the UTM campaign of one of its newest links."""
-        page = await self._links.list(principal, _LINKS_CHECKED_FOR_CAMPAIGN, None, LinkFilter(tag=tag))
-        return has_campaign(page.links, normalise_tag(tag))
 
     def _view(self, request: Request) -> ListView:
         return ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request))
@@ -314,15 +314,21 @@ def _finished(
 def _finished_tag(form: Mapping[str, str], count: int) -> Response:
     """Redirect to the page of the renamed tag, or to all tags. A change that began in the list returns to it."""
     new_name = form["tag"] if form["action"] == "rename_tag" else ""
-    if not form.get("on_tag_page"):
+    if not form.get("tag_page_query"):
         return _finished(ListView(tag=new_name), form["action"], count)
     path = tag_url(new_name) if new_name and count else TAGS  # a tag without links has no page
-    return redirect(ListView().url_of(path, done=form["action"], count=count))
+    period = _view_of_tag_page(path, form).period_parameters
+    return redirect(ListView().url_of(path, **period, done=form["action"], count=count))
 
 
 def _back_url(view: ListView, form: Mapping[str, str]) -> str:
     """Return the URL of the page on which the change began."""
-    return tag_url(view.tag) if form.get("on_tag_page") else view.url()
+    return _view_of_tag_page(tag_url(view.tag), form).url() if form.get("tag_page_query") else view.url()
+
+
+def _view_of_tag_page(path: str, form: Mapping[str, str]) -> View:
+    """Return the view of the page of a tag on which the change began, with another path."""
+    return View.read(path, QueryParams(form["tag_page_query"]), "", [*PERIODS, ALL_TIME])
 
 
 def _day(text: str) -> str:

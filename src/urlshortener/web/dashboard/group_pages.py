@@ -7,6 +7,7 @@ from dataclasses import replace
 from datetime import date
 from itertools import islice
 from typing import Any
+from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
@@ -37,7 +38,7 @@ from urlshortener.web.dashboard.clicks_view import ALL_TIME, MAX_LINKS_FOR_GRAPH
 from urlshortener.web.dashboard.downloads import csv_download, download_clicks
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import ListView
-from urlshortener.web.dashboard.render import is_partial, is_scripted, reader_zone, render, tag_url
+from urlshortener.web.dashboard.render import is_partial, is_scripted, reader_zone, redirect, render, tag_url
 from urlshortener.web.dashboard.utm_parameters import has_campaign
 
 _DEFAULT_PERIOD = "30d"
@@ -124,6 +125,8 @@ class GroupPages:
         try:
             group = await self._analytics.find_group(tag)
         except NotFound:
+            if name := await self._links.find_new_tag_name(principal, tag):
+                return _open_renamed(request, name)
             if is_scripted(request):  # the browser shows the error on the current page
                 raise
             return await render("unknown_tag.html", status=404, tag=tag)
@@ -184,6 +187,8 @@ class GroupPages:
             periods={**self._clicks.group_periods(), ALL_TIME: Message("All time")} if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None),
             group=group,
+            is_renamed="renamed" in request.query_params,
+            is_editing="edit" in request.query_params,
             is_campaign=group is not None and has_campaign(links.values(), group.tag),
             all_links=ListView(),
         )
@@ -199,3 +204,10 @@ class GroupPages:
             clicked = clicked_links(self._analytics, self._links, principal, group, period=period, value=view.value)
             table = await _TABLES[content](clicked, time_columns(period, self._analytics.calendar.first_single_day))
         return csv_download(table, [name, *(view.value or ()), content], period)
+
+
+def _open_renamed(request: Request, name: str) -> Response:
+    """Redirect to the same view of a renamed tag. A page that is being refreshed shows a message instead."""
+    if is_partial(request):
+        raise NotFound(Message("This tag has been renamed to “%(tag)s”.", tag=name))
+    return redirect(f"{tag_url(name)}?{urlencode({**request.query_params, 'renamed': 1})}")

@@ -88,7 +88,7 @@ def readable_url(url: str) -> str:
 def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[str]]:
     """Shorten a target for a list. If its query has only UTM parameters, remove it and return their values too.
 
-    Values that are already shown as a tag or in the path are left out, except the source: phones show only one tag.
+    Values that are already shown as a tag or in the path are left out, except the source: phones show no tags.
     """
     url = _USUAL_PREFIX.sub("", url)
     address, _, query = url.partition("?")

@@ -62,14 +62,17 @@ def with_typed_tag(form: Mapping[str, str]) -> dict[str, str]:
     return {**form, "tags": ", ".join(split_tags(f"{form.get('tags', '')},{typed}"))} if typed else dict(form)
 
 
-def read_new_link(form: Mapping[str, str]) -> NewLink:
-    """Return the link that a form describes. Raises InvalidRequest."""
+def read_new_link(form: Mapping[str, str], renamed: Mapping[str, str]) -> NewLink:
+    """Return the link that a form describes. Raises InvalidRequest.
+
+    `renamed` has the current names of those `parameter_tags` that have been renamed.
+    """
     return NewLink(
         target_of(form),
         code=form.get("code") or None,
         title=form.get("title"),
         note=form.get("note"),
-        tags=_tags_of(form),
+        tags=_tags_of(form, renamed),
         expires_at=_read_time(form, "expires_at"),
         expired_url=with_scheme(form.get("expired_url", "")) or None,
         reuse=bool(form.get("reuse")),
@@ -87,10 +90,19 @@ def suggest_code(typed: str) -> str | None:
         return None
 
 
-def _tags_of(form: Mapping[str, str]) -> list[str]:
-    """Return the tags in the form, and the campaign parameters that are to become tags."""
-    added = (_as_tag(form.get(parameter, "")) for box, parameter in _TAG_CHECKBOXES.items() if form.get(box))
-    return [*split_tags(form.get("tags", "")), *filter(None, added)]
+def parameter_tags(parameters: Mapping[str, str]) -> set[str]:
+    """Return the tags that the campaign and its source can become."""
+    return {tag for name in _TAG_CHECKBOXES.values() if (tag := _as_tag(parameters.get(name, "")))}
+
+
+def _tags_of(form: Mapping[str, str], renamed: Mapping[str, str]) -> list[str]:
+    """Return the tags in the form, and the campaign parameters that are to become tags.
+
+    If the previous name of a tag was typed, the user wants that name again, so the new one is not added.
+    """
+    typed = split_tags(form.get("tags", ""))
+    chosen = parameter_tags({name: form.get(name, "") for box, name in _TAG_CHECKBOXES.items() if form.get(box)})
+    return [*typed, *(renamed.get(tag, tag) for tag in chosen.difference(map(_as_tag, typed)))]
 
 
 def _as_tag(value: str) -> str:
@@ -106,14 +118,16 @@ def target_of(form: Mapping[str, str]) -> str:
     return add_parameters(with_scheme(form.get("url", "")), form)
 
 
-def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]:
+def similar_link_form(link: Link, renamed: Mapping[str, str], zone: tzinfo, now: datetime) -> dict[str, str]:
     """The fields of the form for a new link with the same target, campaign parameters, title, tags, note and expiry.
 
     The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters. A
-    title that names the source is left out, because the new link usually has a different source.
+    title that names the source is left out, because the new link usually has a different source. For `renamed`, see
+    `read_new_link`.
     """
     url, parameters = split_parameters(link.target)
     campaign, source = _as_tag(parameters.get("utm_campaign", "")), _as_tag(parameters.get("utm_source", ""))
+    campaign_tag, source_tag = renamed.get(campaign, campaign), renamed.get(source, source)
     title = " ".join((link.title or "").splitlines())
     end = link.expires_at if link.expires_at and link.expires_at > now else None
     return {
@@ -122,9 +136,9 @@ def similar_link_form(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]
         "expired_url": (end and link.expired_url) or "",
         "title": "" if source and _has_word(title, source) else title,
         "note": " ".join((link.note or "").splitlines()),
-        "tags": ", ".join(tag for tag in link.tags if tag not in (campaign, source)),
-        "campaign_tag": "on" if not campaign or campaign in link.tags else "",
-        "source_tag": "on" if source in link.tags else "",
+        "tags": ", ".join(tag for tag in link.tags if tag not in (campaign_tag, source_tag)),
+        "campaign_tag": "on" if not campaign or campaign_tag in link.tags else "",
+        "source_tag": "on" if source_tag in link.tags else "",
         **parameters,
     }
 

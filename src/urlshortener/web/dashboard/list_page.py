@@ -1,7 +1,7 @@
 """The list of links, with the form that creates one."""
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from urllib.parse import parse_qsl, urlencode
@@ -29,6 +29,7 @@ from urlshortener.web.dashboard.link_form import (
     EMPTY_FORM,
     NEW_LINK_FIELDS,
     error_messages,
+    parameter_tags,
     read_new_link,
     similar_link_form,
     suggest_code,
@@ -54,6 +55,7 @@ from urlshortener.web.dashboard.render import (
 from urlshortener.web.dashboard.utm_parameters import (
     PARAMETERS,
     Campaigns,
+    parameters_of,
 )
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
@@ -91,7 +93,8 @@ class ListPages:
         existing = await self._find_link(principal, request.query_params.get("like"))
         if existing is None:
             return await self._list_page(request, principal, EMPTY_FORM)
-        form = similar_link_form(existing, reader_zone(request), self._now())
+        renamed = await self._find_renamed(principal, parameter_tags(parameters_of(existing.target)))
+        form = similar_link_form(existing, renamed, reader_zone(request), self._now())
         form |= {"like": existing.code, "copied_tags": ", ".join(existing.tags)}
         return await self._list_page(request, principal, form)
 
@@ -113,7 +116,8 @@ class ListPages:
             if "replaces" in form:
                 link = await self._copy(principal, form["replaces"], form.get("code", ""), own_hosts)
             else:
-                link, _ = await self._links.create_or_reuse(principal, read_new_link(form), own_hosts)
+                renamed = await self._find_renamed(principal, parameter_tags(form))
+                link, _ = await self._links.create_or_reuse(principal, read_new_link(form, renamed), own_hosts)
         except CodeTaken as error:
             return await self._list_page(request, principal, form, await self._explain_taken(principal, error))
         except InvalidRequest as error:
@@ -125,6 +129,10 @@ class ListPages:
         self._campaigns.add(link.target)
         replaces = {"replaces": form["replaces"]} if "replaces" in form else {}
         return redirect(f"{HOME}?{urlencode({'created': link.code, **replaces})}")
+
+    async def _find_renamed(self, principal: Principal, tags: Iterable[str]) -> Mapping[str, str]:
+        """Map each renamed tag to its current name."""
+        return {tag: name for tag in tags if (name := await self._links.find_new_tag_name(principal, tag))}
 
     async def _copy(self, principal: Principal, code: str, new_code: str, own_hosts: OwnHosts) -> Link:
         """Create a link with the same settings as an existing one. Raises InvalidRequest."""
@@ -227,6 +235,7 @@ class ListPages:
             undo=Undo("restore", deleted) if deleted else toggle,
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
+            new_tag_name=view.tag and not page.links and await self._links.find_new_tag_name(principal, view.tag),
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,

@@ -60,6 +60,7 @@ function prepare(root) {
     link.ariaCurrent = link.pathname === location.pathname ? "page" : isParent ? "true" : null;
   }
   addRowMenus();
+  addTagEditLinks();
   prepareTagField();
   rememberList();
   showSelection();
@@ -371,6 +372,11 @@ document.addEventListener("toggle", ({ target }) => {
   if (isOpenedByUser && target.matches("#downloads, #share")) target.lastElementChild.scrollIntoView({ block: "nearest" });
 }, true);
 
+// Typing replaces the name of a tag.
+const selectTagName = () => document.querySelector("#new-name:focus")?.select();
+document.addEventListener("focusin", selectTagName);
+selectTagName();
+
 const SCREEN_READER_DELAY_MS = 250; // time for a screen reader to notice a new page
 const currentPeriod = () => [...document.querySelectorAll(".periods > [aria-current]")].find((each) => each.checkVisibility());
 
@@ -618,6 +624,19 @@ function addRowMenus() {
   }
 }
 
+// These links would make the page too large. Without scripts, the page of a tag has the same form.
+function addTagEditLinks() {
+  const template = document.getElementById("edit-tag");
+  for (const row of template ? document.querySelectorAll(".tags tr:not(:has(.screen))") : []) {
+    const cell = Object.assign(row.insertCell(), { className: "screen" });
+    const tag = row.querySelector(".tag");
+    if (!tag) continue;
+    cell.append(template.content.cloneNode(true));
+    cell.lastChild.href = `${tag.href}${tag.search ? "&" : "?"}edit=1`;
+    cell.lastChild.ariaLabel += tag.textContent;
+  }
+}
+
 document.addEventListener("click", ({ target }) => {
   if (!target.matches(".row-action .more")) return;
   const menu = target.popoverTargetElement;
@@ -627,6 +646,7 @@ document.addEventListener("click", ({ target }) => {
   menu.elements.code.value = codeOf(row);
   // With `position-try-fallbacks`, WebKit ignores how far the page is scrolled.
   menu.classList.toggle("above", target.getBoundingClientRect().top > innerHeight / 2);
+  menu.querySelector("p").textContent = row.querySelector(".target").title;
   menu.querySelector("[value=disable]").hidden = isDisabled;
   menu.querySelector("[value=enable]").hidden = !isDisabled;
   for (const link of menu.querySelectorAll("a")) link.href = link.dataset.href.replace("{}", encodeURIComponent(codeOf(row)));
