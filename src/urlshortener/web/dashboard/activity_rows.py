@@ -89,6 +89,10 @@ class ActivityRows:
     def link_rows(self) -> Sequence[LinkRow]:
         return [row for row in self.rows if isinstance(row, LinkRow)]
 
+    @property
+    def has_creations(self) -> bool:
+        return any(not row.entries[0].change.fields for row in self.link_rows)
+
     def by_day(self, zone: tzinfo) -> Sequence[tuple[date, Sequence[Row]]]:
         return [(day, list(rows)) for day, rows in groupby(self.rows, lambda row: _day(row, zone))]
 

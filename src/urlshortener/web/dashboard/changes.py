@@ -218,7 +218,7 @@ class ChangePages:
         return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
 
     async def _finish(self, principal: Principal, view: ListView, form: Mapping[str, str], count: int) -> Response:
-        """Leave the page after the last step. A tag can exist without links, so it is renamed or deleted separately."""
+        """Redirect after the last step. If the links have lost a tag, rename or delete the tag itself first."""
         if form["action"] not in _TAG_ACTIONS:
             return _finished(view, form["action"], count)
         if count and form["action"] == "rename_tag":
@@ -327,7 +327,7 @@ def _back_url(view: ListView, form: Mapping[str, str]) -> str:
 
 
 def _view_of_tag_page(path: str, form: Mapping[str, str]) -> View:
-    """Return the view of the page of a tag on which the change began, with another path."""
+    """Return the period and filter that were chosen when the change began, as a view of `path`."""
     return View.read(path, QueryParams(form["tag_page_query"]), "", [*PERIODS, ALL_TIME])
 
 

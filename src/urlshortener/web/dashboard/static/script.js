@@ -624,7 +624,7 @@ function addRowMenus() {
   }
 }
 
-// These links would make the page too large. Without scripts, the page of a tag has the same form.
+// In the HTML, these links would exceed the size limit. Without scripts, the page of a tag has the same form.
 function addTagEditLinks() {
   const template = document.getElementById("edit-tag");
   for (const row of template ? document.querySelectorAll(".tags tr:not(:has(.screen))") : []) {
