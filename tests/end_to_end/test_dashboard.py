@@ -322,7 +322,7 @@ def test_a_person_changes_many_links_and_undoes_a_deletion(chromium: Browser, sy
             page.get_by_role("listitem").get_by_role("checkbox").nth(number).check()
         page.get_by_role("form", name="Change the selected links").get_by_label("Tag").fill("many changes")
         page.get_by_role("button", name="Add tag").click()
-        expect(message_about(page, "Added the tag to", links=2)).to_be_visible()
+        expect(message_about(page, "Added the tag “.+” to", links=2)).to_be_visible()
         page.get_by_role("link", name="many changes").first.click()
         listed = page.get_by_label("Links", exact=True).get_by_role("listitem")
         expect(listed).to_have_count(2)

@@ -60,7 +60,7 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         page.get_by_label("Shorten a link").fill(TARGET)
         page.get_by_label("Tag", exact=True).fill("most")
         page.keyboard.press("Enter")
-        expect(page.get_by_text("Added the tag to 24 links.")).to_be_visible()
+        expect(page.get_by_text(re.compile("Added the tag “.+” to 24 links."))).to_be_visible()
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
         boxes.first.check()
         all_matching.check()
@@ -358,6 +358,32 @@ def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, 
         page.get_by_text("Filter and sort").click()
         page.get_by_label("Order").select_option("Last click")
         expect(page.locator(".links .last")).to_be_visible()
+
+
+def test_a_phone_shows_the_host_and_the_end_of_a_long_target(chromium: Browser, system: System) -> None:
+    code = create_link(system, url="https://example.com/blog/2026/customer-stories/europe/story-18")
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?q={code}")
+        parts = page.locator(".links .target span span")
+        expect(parts).to_have_text(["example.com", "/blog/2026/customer-stories/europe", "/story-18"])
+        is_cut = parts.evaluate_all("(parts) => parts.map((part) => part.scrollWidth > part.clientWidth)")
+        assert is_cut == [False, True, False]
+        _check(page)
+
+
+def test_a_search_highlights_its_words_and_can_be_removed(chromium: Browser, system: System) -> None:
+    create_link(system, url="https://example.com/docs/zebra", title="İİ Zebra (c++)")
+    create_link(system)
+    highlighted = "[...CSS.highlights.get('match')].map((r) => r.startContainer.data.slice(r.startOffset, r.endOffset))"
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_label("Search").fill("zebra (c++")
+        expect(page.locator("#total")).to_have_text("1 link")
+        assert page.evaluate(highlighted) == ["Zebra", "(c++", "zebra"]
+        page.get_by_role("link", name="Remove the filter “zebra (c++”").click()
+        expect(page.get_by_label("Search")).to_have_value("")
+        assert page.evaluate(highlighted) == []
 
 
 def test_a_phone_shows_the_title_and_the_source_instead_of_the_target(chromium: Browser, system: System) -> None:

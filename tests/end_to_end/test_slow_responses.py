@@ -102,7 +102,7 @@ def test_the_focus_stays_in_the_tag_field_so_that_keys_are_not_shortcuts(chromiu
         field.press("Enter")
         field.fill("pai")
         release(page, held)
-        expect(message_about(page, "Added the tag to")).to_be_visible()
+        expect(message_about(page, "Added the tag “.+” to")).to_be_visible()
         page.keyboard.type("d")
         expect(field).to_have_value("paid")
         expect(page.get_by_label(f"Select {code}")).to_be_checked()
@@ -245,7 +245,7 @@ def test_links_that_are_selected_during_a_change_stay_selected(chromium: Browser
         page.get_by_label(f"Select {second}").check()
         page.get_by_label(f"Select {first}").uncheck()
         release(page, held)
-        expect(message_about(page, "Added the tag to")).to_be_visible()
+        expect(message_about(page, "Added the tag “.+” to")).to_be_visible()
         expect(page.get_by_label(f"Select {first}")).not_to_be_checked()
         expect(page.get_by_label(f"Select {second}")).to_be_checked()
 
@@ -374,7 +374,7 @@ def test_a_finished_search_is_not_repeated_after_a_change(chromium: Browser, sys
         page.get_by_label(f"Select {code}").check()
         page.get_by_label("Tag", exact=True).fill("spring")
         page.keyboard.press("Enter")
-        expect(message_about(page, "Added the tag to")).to_be_visible()
+        expect(message_about(page, "Added the tag “.+” to")).to_be_visible()
         expect(page.get_by_label("Search")).to_have_value(code)
 
 

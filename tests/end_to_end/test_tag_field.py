@@ -171,6 +171,27 @@ def test_after_going_back_the_visible_tag_of_the_campaign_is_saved(chromium: Bro
         assert saved_tags(system, page.get_by_label("New link").locator(".unbroken").inner_text()) == ["autumn"]
 
 
+def test_the_form_shows_the_new_name_of_a_renamed_campaign_tag(chromium: Browser, system: System) -> None:
+    create_link(system, tags=["fall"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/tags/fall?edit=1")
+        page.get_by_label("Name of the tag").fill("harvest")
+        page.keyboard.press("Enter")
+        page.locator("main:has-text('Rename the tag') form button").click()
+        expect(page.get_by_text("Renamed the tag of")).to_be_visible()
+        page.goto(f"{pages_of(system)}/ui")
+        for section in ("Title, tags, expiry", "Campaign (UTM)"):
+            page.get_by_text(section).click()
+        page.get_by_label("Campaign name").fill("Fall")
+        note = page.get_by_text("the link gets the tag “harvest”")
+        expect(note).to_be_visible()
+        expect(tag_buttons(page)).to_have_text(["harvest"])
+        page.get_by_label("Tags", exact=True).fill("fall,")
+        expect(tag_buttons(page)).to_have_text(["fall"])
+        expect(note).to_have_count(0)
+
+
 def test_each_pasted_cell_becomes_a_tag(chromium: Browser, system: System) -> None:
     with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
         field = open_settings(page, system, create_link(system))

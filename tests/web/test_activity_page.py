@@ -50,7 +50,7 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     page = await browser.get(url)
     assert "target of cat (Mine) Before: https://example.com/ After: https://evil.example/" in text_of(page)
     assert "Undo this change to cat" in text_of(page)
-    assert f"{ANA} created bird https://example.com/" in text_of(page)
+    assert f"{ANA} created bird example.com/" in text_of(page)
     assert "the title" not in page.text
     assert "Restore dog" in (await browser.get(follow(page, "dog"))).text
     created = httpx.URL(follow(page, "Show the links they created"))
@@ -199,7 +199,7 @@ async def test_a_hijacked_link_that_an_admin_has_deleted_can_be_restored_with_it
 async def test_a_link_that_a_key_has_created_can_be_disabled(browser: httpx.AsyncClient, links: Links) -> None:
     await links.service.create(INTRUDER, NewLink("https://evil.example/", "cat"), NO_HOSTS)
     page = await press(browser, await browser.get("/ui/activity?name=ci"), "Disable cat")
-    assert "created cat Target: https://evil.example/ disabled" in text_of(page) and "Disable cat" not in page.text
+    assert "created cat Target: evil.example/ disabled" in text_of(page) and "Disable cat" not in page.text
     assert await found(browser, state="disabled") == ["cat"]
 
 
@@ -313,6 +313,18 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     assert "After: https://evil.example/ undone" in repaired and repaired.count("Review and restore") == 1
 
 
+@pytest.mark.parametrize("name", ["admin", ""])
+async def test_restoring_a_target_leads_back_to_the_activity(browser: httpx.AsyncClient, name: str) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", url="https://evil.example/")
+    url = follow(await browser.get(f"/ui/activity?name={name}"), "Review and restore https://example.com/")
+    [action] = re.findall(r'class="card settings".*? action="(\S+)"', (await browser.get(url)).text)
+    form = await settings_form(browser, "cat", **httpx.URL(url).params)
+    saved = await browser.post(html.unescape(action), data=form, follow_redirects=True)
+    assert "Saved." in text_of(saved)
+    assert re.findall(r'href="(\S+)"[^>]*>Back to (\w+)', saved.text) == [(f"/ui/activity?name={name}", "Activity")]
+
+
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
     browser: httpx.AsyncClient, links: Links
 ) -> None:
@@ -358,7 +370,7 @@ async def test_the_history_of_a_link_leads_to_the_activity_which_does_not_blame_
     await links.service.update(INTRUDER, "cat", Change("https://evil.example/"), NO_HOSTS)
     history = await browser.get("/ui/links/cat?tab=history")
     assert follow(history, "Show what else key ci has changed") == "/ui/activity?name=key+ci"
-    assert "admin created cat Now leads to https://evil" in text_of(await browser.get("/ui/activity"))
+    assert "admin created cat Now leads to evil.example/" in text_of(await browser.get("/ui/activity"))
 
 
 async def test_the_rows_have_icons_and_are_grouped_by_the_readers_days(

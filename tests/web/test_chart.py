@@ -33,8 +33,8 @@ def test_labels_are_below_evenly_spaced_points() -> None:
     assert label_positions(2) == {0: 25, 1: 75}
     assert list(label_positions(7)) == list(range(7))
     assert list(label_positions(12)) == [1, 3, 5, 7, 9, 11]
-    assert max(label_positions(90)) == 83
-    assert list(label_positions(30)) == [2, 7, 12, 17, 22, 27]
+    assert max(label_positions(90)) == 89
+    assert list(label_positions(30)) == [4, 9, 14, 19, 24, 29]
     for count in range(2, 101):
-        percents = label_positions(count).values()
-        assert 2 <= len(percents) <= 7 and min(percents) > 3 and max(percents) < 97
+        *others, last = label_positions(count).values()
+        assert 1 <= len(others) <= 6 and min(others) > 3 and (last < 97 or last == 100)

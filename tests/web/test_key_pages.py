@@ -11,6 +11,11 @@ from tests.web.conftest import API_KEY, Clock
 from tests.web.pages import shorten, text_of
 
 
+def arguments_of(command: str) -> list[str]:
+    """Split a command in HTML as a shell would."""
+    return shlex.split(html.unescape(command).replace("\\\n", ""))
+
+
 async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncClient) -> None:
     created = await browser.post("/ui/keys", data={"name": "Newsletter", "role": "viewer", "end": "2030-12-31"})
     [ending] = set(re.findall(r"us_\w{33}(\w{4})\b", created.text))
@@ -43,10 +48,10 @@ async def test_the_command_beside_a_new_key_creates_a_link(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient
 ) -> None:
     page = await browser.post("/ui/keys", data={"name": "Newsletter", "role": "editor"})
-    [command] = re.findall("<pre>(.*)</pre>", page.text)
-    _, url, _, key, _, content_type, _, body = shlex.split(html.unescape(command))
+    [command] = re.findall("<pre>(.*?)</pre>", page.text, re.DOTALL)
+    _, url, _, key, _, content_type, _, body = arguments_of(command)
     assert re.fullmatch(r"X-Api-Key: us_\w{37}", key)
-    assert f"-X PATCH http://s.example/api/v1/urls/CODE -H '{key}'" in text_of(page)
+    assert f"-X PATCH http://s.example/api/v1/urls/CODE \\ -H '{key}'" in text_of(page)
     headers = {"Content-Type": content_type.removeprefix("Content-Type: "), "X-Api-Key": API_KEY}  # its only key
     assert (await shortener.post(url, headers=headers, content=body)).status_code == 201
 
@@ -55,8 +60,8 @@ async def test_the_examples_change_a_link_and_read_its_clicks(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient, analytics: httpx.AsyncClient
 ) -> None:
     await shorten(browser, "https://example.com/", code="CODE")
-    commands = re.findall('class="command"><code>(.*?)</code>', (await browser.get("/ui/keys")).text)
-    _, change, read = (shlex.split(html.unescape(command).replace("KEY", API_KEY)) for command in commands)
+    commands = re.findall('class="command"><code>(.*?)</code>', (await browser.get("/ui/keys")).text, re.DOTALL)
+    _, change, read = (arguments_of(command.replace("KEY", API_KEY)) for command in commands)
     _, _, method, url, _, key, _, content_type, _, body = change
     headers = dict(header.split(": ") for header in (key, content_type))
     changed = await shortener.request(method, url, headers=headers, content=body)

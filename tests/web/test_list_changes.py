@@ -40,7 +40,7 @@ def hidden_fields(page: httpx.Response) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("fields", "message", "query", "codes"),
     [
-        ({"action": "add_tag", "tag": "Spring"}, "tag to /cat1, /dog.", {"tag": "spring"}, {"dog", "cat1"}),
+        ({"action": "add_tag", "tag": "Spring"}, "“spring” to /cat1, /dog.", {"tag": "spring"}, {"dog", "cat1"}),
         ({"action": "remove_tag", "tag": "sale"}, "", {"tag": "sale"}, {"cat0", "cat2", "cat3", "cat4"}),
         ({"action": "disable"}, "Disabled /cat1, /dog.", {"state": "disabled"}, {"dog", "cat1"}),
         ({"action": "set_end", "end": "2026-12-24", "zone": "UTC"}, "the expiry date of /cat1, /dog.", {}, None),
@@ -65,6 +65,12 @@ async def test_selected_links_are_changed_together(
 )
 async def test_only_a_few_existing_links_are_named(browser: httpx.AsyncClient, query: str, message: str) -> None:
     assert f"Added the tag to {message}." in text_of(await browser.get(f"/ui?done=add_tag&{query}"))
+
+
+async def test_only_a_tag_of_a_listed_link_is_named(browser: httpx.AsyncClient) -> None:
+    added = await change(browser, action="add_tag", tag="New  Tag", code=["dog"])
+    assert "Added the tag “new tag” to /dog." in await result_of(browser, added)
+    assert "Added the tag to 1 link." in text_of(await browser.get("/ui?done=add_tag&count=1&added=call+555+0100"))
 
 
 @pytest.mark.parametrize("action", ["disable", "enable", "add_tag"])

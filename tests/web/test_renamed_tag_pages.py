@@ -28,6 +28,11 @@ async def test_a_new_link_of_the_campaign_gets_the_new_tag(browser: httpx.AsyncC
     assert await found(browser, tag="sale") == []
 
 
+async def test_the_form_can_look_up_the_new_name(browser: httpx.AsyncClient) -> None:
+    names = [(await browser.get("/ui/tags", params={"renamed": tag})).json() for tag in ("Sale", "spring")]
+    assert names == ["spring", None]
+
+
 async def test_the_old_tag_is_used_if_it_is_typed(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="dog", tags="SALE", **CAMPAIGN)
     assert (await found(browser, tag="spring"), await found(browser, tag="sale")) == (["cat"], ["dog"])

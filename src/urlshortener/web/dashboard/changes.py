@@ -61,17 +61,20 @@ _ACTIONS = {
     "restore": (Message("Restore %(links)s"), Message("Restored %(links)s.")),
     "erase": ("", Message("Erased %(links)s permanently.")),
 }
+_ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
 
 
-def message_of(action: str, count: str, codes: Collection[str]) -> str:
+def message_of(action: str, count: str, codes: Collection[str], tag: str = "") -> str:
     """Return the message that confirms a change, or an empty string if the action or the count is invalid.
 
     The message names the links if `codes` has as many as were changed. Otherwise, it has their number.
+    `tag` is the tag that was added, if it is known.
     """
     if action not in _ACTIONS or not COUNT.fullmatch(count):
         return ""
     names = ", ".join(f"/{code}" for code in sorted(codes) if len(codes) == int(count))
-    return translate(_ACTIONS[action][1], links=names or count_links(int(count)))
+    message = _ADDED_TAG if tag and action == "add_tag" else _ACTIONS[action][1]
+    return translate(message, links=names or count_links(int(count)), tag=tag)
 
 
 def tag_message(query: QueryParams) -> str:
@@ -163,7 +166,7 @@ class ChangePages:
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":
-            return _finished(view, "erase", await self._erase(principal, codes))
+            return _finished(view, form, await self._erase(principal, codes))
         change = _read_change(form, view)
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
@@ -171,7 +174,7 @@ class ChangePages:
         count = (await self._links.change_many(principal, codes, change, own_hosts)).count
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
-        return _finished(view, form["action"], count if toggled is None else len(toggled), codes, toggled or ())
+        return _finished(view, form, count if toggled is None else len(toggled), codes, toggled or ())
 
     async def _toggled_codes(
         self, principal: Principal, codes: Sequence[str], change: BulkChange
@@ -220,7 +223,7 @@ class ChangePages:
     async def _finish(self, principal: Principal, view: ListView, form: Mapping[str, str], count: int) -> Response:
         """Redirect after the last step. If the links have lost a tag, rename or delete the tag itself first."""
         if form["action"] not in _TAG_ACTIONS:
-            return _finished(view, form["action"], count)
+            return _finished(view, form, count)
         if count and form["action"] == "rename_tag":
             await self._links.finish_tag_rename(principal, view.tag, form["tag"])
         elif count:
@@ -301,21 +304,23 @@ async def _step(
 
 
 def _finished(
-    view: ListView, action: str, count: int, codes: Sequence[str] = (), toggled: Sequence[str] = ()
+    view: ListView, form: Mapping[str, str], count: int, codes: Sequence[str] = (), toggled: Sequence[str] = ()
 ) -> Response:
     """Return to the list. It offers to select the links in `codes` again, and "Undo" reverts those in `toggled`.
 
     If they stayed selected, the next action could include them unnoticed.
     """
     changed = [code for code in codes if code not in toggled]  # keeps the URL short
-    return redirect(view.url_of(HOME, done=action, count=count, changed=changed, toggled=toggled))
+    added = split_tags(form["tag"]) if form["action"] == "add_tag" else []
+    tag = [normalise_tag(name) for name in added if len(added) == 1]
+    return redirect(view.url_of(HOME, done=form["action"], count=count, changed=changed, toggled=toggled, added=tag))
 
 
 def _finished_tag(form: Mapping[str, str], count: int) -> Response:
     """Redirect to the page of the renamed tag, or to all tags. A change that began in the list returns to it."""
     new_name = form["tag"] if form["action"] == "rename_tag" else ""
     if not form.get("tag_page_query"):
-        return _finished(ListView(tag=new_name), form["action"], count)
+        return _finished(ListView(tag=new_name), form, count)
     path = tag_url(new_name) if new_name and count else TAGS  # a tag without links has no page
     period = _view_of_tag_page(path, form).period_parameters
     return redirect(ListView().url_of(path, **period, done=form["action"], count=count))

@@ -55,12 +55,14 @@ def area(counts: Sequence[int], highest: int) -> str:
 def label_positions(count: int) -> Mapping[int, float]:
     """Choose evenly spaced points to label. Map their positions to a percentage of the chart's width.
 
-    If points are close together, those at the edges are not chosen, because their labels would not fit.
+    The last point is always chosen. If it is too close to the edge for a centred label, its percentage is 100, and
+    the label must end there.
     """
     step = math.ceil(count / _MAX_LABELS)
     margin = (step - 1) // 2
-    points = range(count - 1 - margin, margin - 1, -step)  # backwards, so that the last label is near the end
-    return {point: round(100 * (point + 0.5) / count, 1) for point in reversed(points)}
+    points = reversed(range(count - 1, margin - 1, -step))
+    percents = {point: round(100 * (point + 0.5) / count, 1) for point in points}
+    return percents | {count - 1: 100} if margin else percents
 
 
 def _height(count: int, highest: int) -> float:

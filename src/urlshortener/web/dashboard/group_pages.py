@@ -66,11 +66,15 @@ class GroupPages:
 
         With a period in the URL, the browser then loads the clicks of one tag at a time. Adding them all up at once
         could take seconds. With the parameter `csv`, send the tags of the page as a file. With `names`, send only
-        the first names as a JSON array, which tag fields suggest.
+        the first names as a JSON array, which tag fields suggest. With `renamed`, send the current name of that tag
+        as JSON, or null if it has not been renamed.
         """
         if "names" in request.query_params:
             names = await self._links.tag_names(principal, _SUGGESTED_TAGS)
             return JSONResponse(names, headers={"Cache-Control": "no-store"})
+        if old_name := request.query_params.get("renamed"):
+            name = await self._links.find_new_tag_name(principal, old_name)
+            return JSONResponse(name, headers={"Cache-Control": "no-store"})
         first = request.query_params.get("start", "").strip()[:MAX_TAG_LENGTH]
         view = replace(self._view_of_tags(request), start=first, is_sorted=request.query_params.get("sort") == "clicks")
         period = self._clicks.periods(view, is_group=True)[0] if view.period_parameters else None

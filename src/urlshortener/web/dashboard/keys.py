@@ -92,7 +92,7 @@ class KeyPages:
             is_read_only=role is Role.VIEWER,
             example=_example(origin, key, role),
             general_example=_example(origin, "KEY", Role.EDITOR),
-            change_example=_curl(f"{origin}/api/v1/urls/CODE", key, '{"url":"https://example.com/new"}', "PATCH"),
+            change_example=_curl(f"{origin}/api/v1/urls/CODE", key, '{"url": "https://example.com/new"}', "PATCH"),
             clicks_example=_curl(f"{origin}/api/v1/analytics/CODE", key),
             zone=reader_zone(request),
             now=self._now(),
@@ -101,10 +101,12 @@ class KeyPages:
 
 def _example(origin: str, secret: str, role: Role) -> str:
     """Return a command that creates a link with the key, or lists the links if the key may only read."""
-    body = "" if role is Role.VIEWER else '{"url":"https://example.com/","title":"Example","tags":["api"]}'
+    body = "" if role is Role.VIEWER else '{"url": "https://example.com/", "title": "Example", "tags": ["api"]}'
     return _curl(f"{origin}/api/v1/urls", secret, body)
 
 
 def _curl(url: str, secret: str, body: str = "", method: str = "") -> str:
-    command = ["curl", *(["-X", method] if method else []), url, "-H", f"X-Api-Key: {secret}"]
-    return shlex.join([*command, "-H", "Content-Type: application/json", "-d", body] if body else command)
+    lines = [["curl", *(["-X", method] if method else []), url], ["-H", f"X-Api-Key: {secret}"]]
+    if body:
+        lines += [["-H", "Content-Type: application/json"], ["-d", body]]
+    return " \\\n  ".join(map(shlex.join, lines))

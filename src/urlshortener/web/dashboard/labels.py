@@ -17,6 +17,7 @@ from urlshortener.web.translation import country_name, translate
 _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8
 _CAMPAIGN_QUERY = re.compile("utm_[a-z]+=[^&#]+(?:&utm_[a-z]+=[^&#]+)*")
 _USUAL_PREFIX = re.compile(r"^https://(?:www\.(?=[\w-]+\.\w))?")  # `www.com` keeps its first part
+_ADDRESS = re.compile(r"((?:\w+://)?+[^/?#]+)(/[^?#]{2,})(/[^/?#].*)")
 _JAPANESE_PUNCTUATION = frozenset("・、。「」")
 _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
 _TAG_COLORS = 6  # see `data-color` in style.css and script.js
@@ -98,6 +99,15 @@ def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[s
     shown = {*shown_tags, *address.split("/")}
     values = [value for name, _, value in parameters if name == "utm_source" or value not in shown]
     return readable_url(address), list(map(readable_url, values))
+
+
+def split_address(address: str) -> Sequence[str]:
+    """Split a shortened target into its host, its folders and the rest. Phones shorten the folders first.
+
+    If there are no folders, the only part is the address itself.
+    """
+    parts = _ADDRESS.fullmatch(address)
+    return parts.groups() if parts else [address]
 
 
 def _decode_character(match: re.Match[str]) -> str:

@@ -76,6 +76,7 @@ class LinkPages:
         """Show the tab in the query parameter `tab`, or send the clicks as a CSV file.
 
         If the query parameter `restore` has the version of a change, the settings contain the target before it.
+        With the parameter `activity`, they lead back to the page "Activity" for this name.
         """
         link = await self._links.get(principal, request.path_params["code"])
         tab = _chosen_tab(request, principal)
@@ -111,7 +112,7 @@ class LinkPages:
             raise
         except InvalidRequest as error:
             return await self._show_settings(request, principal, link, form, error)
-        return redirect(f"{_tab_url(view, 'settings')}&saved=1")
+        return redirect(f"{_settings_url(view, request)}&saved=1")
 
     async def show_qr_code(self, request: Request, principal: Principal) -> Response:
         """Send the QR code of a link as an SVG or PNG file."""
@@ -166,6 +167,8 @@ class LinkPages:
         values = {
             "form": {**dict.fromkeys(fields, ""), **form},
             "errors": error_messages(error, fields),
+            "form_url": _settings_url(self._view(request, link), request),
+            "activity_name": request.query_params.get("activity"),
             "is_saved": "saved" in request.query_params,
             "parameters": PARAMETERS,
             "has_campaign": any(form.get(name) or form.get(f"shown_{name}") for name in PARAMETERS),
@@ -223,6 +226,12 @@ def _chosen_tab(request: Request, principal: Principal) -> str:
 def _tab_url(view: View, tab: str) -> str:
     """Return the URL of a tab. It keeps the period and the filter of the clicks."""
     return view.url() if tab == "clicks" else f"{view.url()}&tab={tab}"
+
+
+def _settings_url(view: View, request: Request) -> str:
+    """Return the URL of the settings. It keeps the parameter `activity`."""
+    url, name = _tab_url(view, "settings"), request.query_params.get("activity")
+    return url if name is None else f"{url}&{urlencode({'activity': name})}"
 
 
 def _domain(target: str) -> str:

@@ -231,7 +231,7 @@ class ListPages:
             created=await self._find_link(principal, request.query_params.get("created")),
             replaced=await self._find_link(principal, form.get("replaces") or request.query_params.get("replaces")),
             restored=await self._find_link(principal, _restored_code(request)),
-            message=await self._message(request, principal, deleted),
+            message=await self._message(request, principal, deleted, page),
             undo=Undo("restore", deleted) if deleted else toggle,
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
@@ -253,7 +253,7 @@ class ListPages:
             response.headers["HX-Replace-Url"] = view.url()
         return response
 
-    async def _message(self, request: Request, principal: Principal, deleted: Sequence[str]) -> str:
+    async def _message(self, request: Request, principal: Principal, deleted: Sequence[str], page: LinkPage) -> str:
         """Return the message that confirms the preceding change, or an empty string."""
         query = request.query_params
         action, count = ("delete", str(len(deleted))) if deleted else (query.get("done", ""), query.get("count", ""))
@@ -262,7 +262,9 @@ class ListPages:
         if 0 < len(codes) <= _MAX_NAMED_LINKS:
             with suppress(Unavailable):
                 existing = await self._links.get_many(principal, list(filter(is_link_key, codes)))
-        return message_of(action, count, existing if len(existing) == len(codes) else ())
+        tag = query.get("added", "")
+        is_listed = any(tag in link.tags for link in page.links)
+        return message_of(action, count, existing if len(existing) == len(codes) else (), tag if is_listed else "")
 
     async def _count(self, principal: Principal, view: ListView, page: LinkPage) -> int | None:
         """How many links match the filters. None without filters, and while the links cannot be counted."""

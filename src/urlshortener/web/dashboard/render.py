@@ -36,6 +36,7 @@ from urlshortener.web.dashboard.labels import (
     country_flag,
     readable_url,
     short_target,
+    split_address,
     tag_color,
     value_name,
 )
@@ -62,8 +63,8 @@ _TYPES = {
     "icon.svg": "image/svg+xml",
 }
 _OMITTED = {
-    "script.js": rb"(?m)^ *// .*\n| // .*|^ +",  # comments and indentation
-    "style.css": rb"/\*.*?\*/|(?<=[{};\n])\s+|;?\s+(?=})| (?={)",  # also spaces around braces and after semicolons
+    "script.js": rb"(?m)^ *// .*\n| // .*|^\s+",  # comments, indentation and empty lines
+    "style.css": rb'/\*.*?\*/|(?<=[{};:,\n])\s+(?!["\s])|;?\s+(?=})| (?={)',  # also spaces around punctuation
 }
 
 
@@ -255,6 +256,7 @@ _TEMPLATES.globals |= {
     "readable_url": readable_url,
     "parameters_of": parameters_of,
     "short_target": short_target,
+    "split_address": split_address,
     "is_loopback": is_loopback,
     "max_group_links": MAX_LINKS,
     "max_links_for_graph": MAX_LINKS_FOR_GRAPH,

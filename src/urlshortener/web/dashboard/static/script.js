@@ -63,6 +63,7 @@ function prepare(root) {
   addTagEditLinks();
   prepareTagField();
   rememberList();
+  highlightMatches();
   showSelection();
   showShortcuts();
   for (const notice of root.querySelectorAll("[data-assumed-origin]")) notice.hidden = notice.dataset.assumedOrigin === location.origin;
@@ -424,13 +425,35 @@ function setTags(tags) {
   announce(shownTags().join(", ") || texts().noTags);
 }
 
-// Returns the tags that the service will add for the campaign, each with its checkbox. See link_form.py.
-function campaignTags() {
+// Returns the campaign parameters that will become tags, each with its checkbox. See link_form.py.
+function parameterTags() {
   const { elements } = tagField().form;
   const boxes = [...tagField().form.querySelectorAll("[name$=_tag]:checked")];
   const tagOf = (box) => splitTags(elements[`utm_${box.name.replace("_tag", "")}`].value).join(" ").slice(0, 64).trim();
   return boxes.map((box) => [tagOf(box), box]).filter(([tag]) => tag);
 }
+
+// If such a tag has been renamed, the link gets the new name, unless the user types the old one.
+const newTagNames = new Map();
+const currentName = (tag) => !chosenTags().includes(tag) && newTagNames.get(tag) || tag;
+const campaignTags = () => parameterTags().map(([tag, box]) => [currentName(tag), box]);
+const LOOKUP_DELAY_MS = 250;
+let lookupTimer;
+
+async function lookUpRenamedTags() {
+  for (const [tag] of tagField() ? parameterTags() : []) {
+    const name = await fetch(`/ui/tags?renamed=${encodeURIComponent(tag)}`).then((response) => response.ok && response.json()).catch(() => null);
+    const hasChanged = Boolean(name || newTagNames.get(tag));
+    newTagNames.set(tag, name);
+    if (hasChanged && tagField()) showTags();
+  }
+}
+
+document.addEventListener("input", ({ target }) => {
+  if (!target.matches(".campaign input")) return;
+  clearTimeout(lookupTimer);
+  lookupTimer = setTimeout(lookUpRenamedTags, LOOKUP_DELAY_MS);
+});
 
 function removeTag(name) {
   for (const [tag, box] of campaignTags()) if (tag === name) setAndFireInput(box, { checked: false });
@@ -444,6 +467,7 @@ function prepareTagField() {
   field.after(Object.assign(document.createElement("input"), { name: "tags", hidden: true, autocomplete: "off", value: field.value }));
   Object.assign(field, { name: "typed_tag", value: "", placeholder: texts().addTag });
   showTags();
+  lookUpRenamedTags();
 }
 
 function showTags() {
@@ -454,6 +478,9 @@ function showTags() {
     button.dataset.color = new TextEncoder().encode(tag).reduce((sum, byte) => sum + byte, 0) % 6; // as in labels.py
     tagField().before(button);
   }
+  const note = document.getElementById("renamed");
+  const renamed = parameterTags().filter(([tag]) => currentName(tag) !== tag);
+  note?.replaceChildren(renamed.map(([tag]) => note.dataset.text.replace("{}", () => currentName(tag))).join(" "));
 }
 
 // Add the tags in `text`, and leave `rest` in the field.
@@ -688,6 +715,17 @@ document.addEventListener("click", (event) => {
 
 // The filter looks like a menu, but Firefox would open it only on the second click.
 document.addEventListener("click", ({ target }) => { if (target.id === "tag-filter") target.showPicker?.(); });
+
+// Highlight the words of the search in the rows. A slash separates words too, because a target has several elements.
+function highlightMatches() {
+  const search = new URL(document.getElementById("links")?.dataset.view ?? "/", location).searchParams.get("q");
+  const words = (search?.match(/[^\s"“”/]+/g) ?? []).map((word) => new RegExp(word.replace(/\W/g, "\\$&"), "gi"));
+  const parts = words.length ? document.querySelectorAll("#links .links .name :not(.state, .hint, small)") : [];
+  const ranges = [...parts].flatMap((part) => [...part.childNodes]).flatMap((node) => words
+    .flatMap((word) => [...node.data?.matchAll(word) ?? []])
+    .map(({ 0: text, index }) => new StaticRange({ startContainer: node, startOffset: index, endContainer: node, endOffset: index + text.length })));
+  CSS.highlights?.set("match", new Highlight(...ranges));
+}
 
 // "Back to the list" leads to the view that was shown last, and to the row of the link.
 document.addEventListener("htmx:configRequest", ({ detail }) => {
