@@ -360,29 +360,28 @@ def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, 
         expect(page.locator(".links .last")).to_be_visible()
 
 
-def test_a_phone_shows_the_host_and_the_end_of_a_long_target(chromium: Browser, system: System) -> None:
-    code = create_link(system, url="https://example.com/blog/2026/customer-stories/europe/story-18")
+def test_a_phone_shows_the_end_of_a_long_target_without_its_directory(chromium: Browser, system: System) -> None:
+    create_link(system, url="https://example.com/blog/2026/customer-stories/europe/story-18", tags=["directory"])
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui?q={code}")
-        parts = page.locator(".links .target span span")
-        expect(parts).to_have_text(["example.com", "/blog/2026/customer-stories/europe", "/story-18"])
-        is_cut = parts.evaluate_all("(parts) => parts.map((part) => part.scrollWidth > part.clientWidth)")
-        assert is_cut == [False, True, False]
+        page.goto(f"{pages_of(system)}/ui?tag=directory")
+        target = page.get_by_text("example.com/blog/2026/customer-stories/europe/story-18")
+        assert target.evaluate("(target) => target.scrollWidth <= target.clientWidth")
         _check(page)
 
 
 def test_a_search_highlights_its_words_and_can_be_removed(chromium: Browser, system: System) -> None:
-    create_link(system, url="https://example.com/docs/zebra", title="İİ Zebra (c++)")
-    create_link(system)
-    highlighted = "[...CSS.highlights.get('match')].map((r) => r.startContainer.data.slice(r.startOffset, r.endOffset))"
+    create_link(system, url="https://example.com/documentation/zebra", title="İİ Zebra (c++)")
+    highlighted = "[...CSS.highlights.get('match')].map(String)"
     with new_page(chromium) as page:
         sign_in(page, system)
-        page.get_by_label("Search").fill("zebra (c++")
+        page.get_by_label("Search", exact=True).fill("zebra (c++")
         expect(page.locator("#total")).to_have_text("1 link")
         assert page.evaluate(highlighted) == ["Zebra", "(c++", "zebra"]
-        page.get_by_role("link", name="Remove the filter “zebra (c++”").click()
-        expect(page.get_by_label("Search")).to_have_value("")
+        page.goto(f"{pages_of(system)}/ui?q=https://example.com/documentation/z")
+        assert page.evaluate(highlighted) == ["example.com/documentation/z"]
+        page.get_by_role("link", name="Remove the filter").click()
+        expect(page.get_by_label("Search", exact=True)).to_have_value("")
         assert page.evaluate(highlighted) == []
 
 

@@ -39,7 +39,7 @@ def test_a_revoked_key_stops_working_in_both_services_within_a_second(chromium: 
         assert statuses() == {200}
         page.get_by_role("button", name="Revoke Newsletter").click()
         page.get_by_role("button", name="Revoke", exact=True).click()
-        expect(page.get_by_text("The key has been revoked.")).to_be_visible()
+        expect(page.get_by_text("The key “Newsletter” has been revoked.")).to_be_visible()
         expect(page.get_by_role("button", name="Revoke Newsletter")).to_have_count(0)
         time.sleep(1)
         assert statuses() == {401}

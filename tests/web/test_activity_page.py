@@ -11,6 +11,7 @@ import pytest
 
 from tests.web.conftest import API_KEY, Clock, Links
 from tests.web.pages import follow, found, save, settings_form, shorten, text_of
+from tests.web.test_list_changes import hidden_fields
 from tests.web.test_people_pages import ANA, sign_in
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
@@ -292,8 +293,13 @@ async def test_access_can_be_revoked_from_the_page(
         await browser.post("/ui/keys", data={"name": key, "role": "editor"})
         await people.invite(ADMIN, email, Role.EDITOR)
     page = await browser.get("/ui/activity", params={"name": name})
-    [(path, field, value)] = re.findall(r'action="(\S+)"><button [^>]*name="(\w+)" value="(\S+)"', page.text)
-    assert question in text_of(await browser.post(path, data={field: value}))
+    [(path, field, value)] = re.findall(
+        r'action="(\S+)"><input [^>]*><button [^>]*name="(\w+)" value="(\S+)"', page.text
+    )
+    asked = await browser.post(path, data={field: value, "activity": "yes"})
+    assert question in text_of(asked)
+    done = await browser.post(path, data={**hidden_fields(asked), "confirmed": "yes"})
+    assert done.headers["Location"] == follow(asked, "Cancel") == page.url.raw_path.decode()
 
 
 async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: httpx.AsyncClient, links: Links) -> None:
@@ -310,7 +316,8 @@ async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: htt
     await browser.post("/ui/links/cat", data=form)
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/"
     repaired = text_of(await browser.get("/ui/activity?name=admin"))
-    assert "After: https://evil.example/ undone" in repaired and repaired.count("Review and restore") == 1
+    assert "After: https://evil.example/ Now leads to https://example.com/ undone" in repaired
+    assert repaired.count("Review and restore") == 1
 
 
 @pytest.mark.parametrize("name", ["admin", ""])

@@ -434,7 +434,7 @@ async def test_the_list_repeats_no_campaign_value_except_the_source(browser: htt
     await shorten(
         browser, "https://example.com/sale?utm_source=a&utm_medium=b&utm_term=c&utm_campaign=sale", tags="a, c"
     )
-    assert "example.com/sale</span></span> <span>a, b</span>" in (await browser.get("/ui")).text
+    assert "<span>example.com/sale</span> <span>a, b</span>" in (await browser.get("/ui")).text
 
 
 @pytest.mark.parametrize(

@@ -55,6 +55,13 @@ async def test_an_admin_invites_a_colleague_who_chooses_a_password(browser: http
     assert (await browser.post(link, data={"password": PASSWORD})).status_code == 410
 
 
+async def test_an_admin_is_warned_before_creating_a_link_that_only_works_locally(browser: httpx.AsyncClient) -> None:
+    warning = "only work on this computer"
+    local = {"Host": "localhost:8080", "Cookie": "; ".join(map("=".join, browser.cookies.items()))}
+    assert warning in text_of(await browser.get("/ui/people", headers=local))
+    assert warning not in text_of(await browser.get("/ui/people"))
+
+
 async def test_a_replaced_invitation_says_what_to_do(browser: httpx.AsyncClient, people: People) -> None:
     replaced = await people.invite(ADMIN, ANA)
     await people.invite(ADMIN, ANA)

@@ -55,8 +55,7 @@ def area(counts: Sequence[int], highest: int) -> str:
 def label_positions(count: int) -> Mapping[int, float]:
     """Choose evenly spaced points to label. Map their positions to a percentage of the chart's width.
 
-    The last point is always chosen. If it is too close to the edge for a centred label, its percentage is 100, and
-    the label must end there.
+    The last point always has a label. If a centred label would not fit, it is right-aligned at 100 %.
     """
     step = math.ceil(count / _MAX_LABELS)
     margin = (step - 1) // 2

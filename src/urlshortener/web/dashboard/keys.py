@@ -16,7 +16,7 @@ from urlshortener.web.dashboard import KEYS
 from urlshortener.web.dashboard.forms import parse_id, read_form
 from urlshortener.web.dashboard.labels import ROLE_DESCRIPTIONS
 from urlshortener.web.dashboard.link_form import error_messages, read_end
-from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render, undo_url
+from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render, return_fields, return_url
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_REVOKED_KEYS = 20
@@ -49,10 +49,10 @@ class KeyPages:
         return await self._page(request, principal, {}, secret=secret, role=role)
 
     async def _revoke(self, principal: Principal, form: Mapping[str, str]) -> Response:
-        """Revoke a key after a confirmation. If the form has the field `since`, return to the undo preview."""
-        key_id, since, skip = parse_id(form["revoke"]), form.get("since", ""), form.get("skip", "")
+        """Revoke a key after a confirmation. Then return to the page that sent the form."""
+        key_id = parse_id(form["revoke"])
         key = next((key for key in await self._keys.list(principal) if key.id == key_id), None)
-        preview_url = undo_url(key.principal_name, since, skip) if key and since else ""
+        back_url = return_url(key.principal_name, form) if key else ""
         if key and "confirmed" not in form:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
@@ -60,10 +60,10 @@ class KeyPages:
                 "Programs that use this key will stop working. "
                 "Its links keep working, and you can undo its changes next."
             )
-            fields = {"revoke": key_id, "since": since, "skip": skip}
-            return await ask_to_confirm(KEYS, fields, question, consequence, Message("Revoke"), cancel_url=preview_url)
+            fields = {"revoke": key_id, **return_fields(form)}
+            return await ask_to_confirm(KEYS, fields, question, consequence, Message("Revoke"), cancel_url=back_url)
         await self._keys.revoke(principal, key_id)
-        return redirect(preview_url or (f"{KEYS}?{urlencode({'revoked': key.principal_name})}" if key else KEYS))
+        return redirect(back_url or (f"{KEYS}?{urlencode({'revoked': key.principal_name})}" if key else KEYS))
 
     async def _page(
         self,

@@ -18,6 +18,7 @@ _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGN
 _CAMPAIGN_QUERY = re.compile("utm_[a-z]+=[^&#]+(?:&utm_[a-z]+=[^&#]+)*")
 _USUAL_PREFIX = re.compile(r"^https://(?:www\.(?=[\w-]+\.\w))?")  # `www.com` keeps its first part
 _ADDRESS = re.compile(r"((?:\w+://)?+[^/?#]+)(/[^?#]{2,})(/[^/?#].*)")
+_MAX_LENGTH_ON_PHONE = 28  # of an address that fits beside a sparkline
 _JAPANESE_PUNCTUATION = frozenset("・、。「」")
 _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
 _TAG_COLORS = 6  # see `data-color` in style.css and script.js
@@ -101,13 +102,13 @@ def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[s
     return readable_url(address), list(map(readable_url, values))
 
 
-def split_address(address: str) -> Sequence[str]:
-    """Split a shortened target into its host, its folders and the rest. Phones shorten the folders first.
+def split_address(address: str) -> tuple[str, str, str]:
+    """Split a shortened target into its host, its directory and the rest, so that phones can omit the directory.
 
-    If there are no folders, the only part is the address itself.
+    If the address is short or has no directory, the last two parts are empty.
     """
-    parts = _ADDRESS.fullmatch(address)
-    return parts.groups() if parts else [address]
+    parts = _ADDRESS.fullmatch(address) if len(address) > _MAX_LENGTH_ON_PHONE else None
+    return (parts[1], parts[2], parts[3]) if parts else (address, "", "")
 
 
 def _decode_character(match: re.Match[str]) -> str:

@@ -76,7 +76,7 @@ class LinkPages:
         """Show the tab in the query parameter `tab`, or send the clicks as a CSV file.
 
         If the query parameter `restore` has the version of a change, the settings contain the target before it.
-        With the parameter `activity`, they lead back to the page "Activity" for this name.
+        With the parameter `activity`, the settings link back to the activity of that person or key, or to all activity.
         """
         link = await self._links.get(principal, request.path_params["code"])
         tab = _chosen_tab(request, principal)

@@ -263,7 +263,7 @@ class ListPages:
             with suppress(Unavailable):
                 existing = await self._links.get_many(principal, list(filter(is_link_key, codes)))
         tag = query.get("added", "")
-        is_listed = any(tag in link.tags for link in page.links)
+        is_listed = any(tag in link.tags for link in page.links if not codes or link.code in codes)
         return message_of(action, count, existing if len(existing) == len(codes) else (), tag if is_listed else "")
 
     async def _count(self, principal: Principal, view: ListView, page: LinkPage) -> int | None:

@@ -16,7 +16,7 @@ from urlshortener.web.dashboard import HOME, PEOPLE
 from urlshortener.web.dashboard.forms import parse_id, read_form
 from urlshortener.web.dashboard.labels import ROLE_DESCRIPTIONS, ROLE_NAMES
 from urlshortener.web.dashboard.link_form import error_messages
-from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render, undo_url
+from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render, return_fields, return_url
 from urlshortener.web.dashboard.sign_in import INVITATION
 from urlshortener.web.public_url import PublicUrl
 
@@ -68,10 +68,10 @@ class PeoplePages:
         return await self._page(request, principal, {}, invitation)
 
     async def _remove(self, principal: Principal, form: Mapping[str, str]) -> Response:
-        """Remove a person after a confirmation. If the form has the field `since`, return to the undo preview."""
-        person_id, since, skip = parse_id(form["remove"]), form.get("since", ""), form.get("skip", "")
+        """Remove a person after a confirmation. Then return to the page that sent the form."""
+        person_id = parse_id(form["remove"])
         person = await self._find(principal, person_id)
-        preview_url = undo_url(person.email, since, skip) if person and since else ""
+        back_url = return_url(person.email, form) if person else ""
         if person and "confirmed" not in form:
             question = Message("Remove %(name)s?", name=person.email)
             is_me = person.email == principal.name
@@ -82,12 +82,10 @@ class PeoplePages:
                     "This person will lose access, even if they have an invitation. Their links will keep working."
                 )
             )
-            fields = {"remove": person_id, "since": since, "skip": skip}
-            return await ask_to_confirm(
-                PEOPLE, fields, question, consequence, Message("Remove"), cancel_url=preview_url
-            )
+            fields = {"remove": person_id, **return_fields(form)}
+            return await ask_to_confirm(PEOPLE, fields, question, consequence, Message("Remove"), cancel_url=back_url)
         await self._people.remove(principal, person_id)
-        return redirect(preview_url or (f"{PEOPLE}?{urlencode({'removed': person.email})}" if person else PEOPLE))
+        return redirect(back_url or (f"{PEOPLE}?{urlencode({'removed': person.email})}" if person else PEOPLE))
 
     async def _change_role(self, principal: Principal, person_id: UUID, role: Role, *, is_confirmed: bool) -> Response:
         person = await self._find(principal, person_id)

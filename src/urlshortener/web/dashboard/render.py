@@ -240,6 +240,18 @@ def _activity_url(name: str) -> str:
     return f"{ACTIVITY}?{urlencode({'name': name})}"
 
 
+def return_fields(form: Mapping[str, str]) -> Mapping[str, str]:
+    """Return the fields of a form that `return_url` reads."""
+    return {name: form.get(name, "") for name in ("since", "skip", "activity")}
+
+
+def return_url(name: str, form: Mapping[str, str]) -> str:
+    """The undo preview or the activity of a person or a key, if the form was sent from there. Otherwise empty."""
+    if form.get("since"):
+        return undo_url(name, form["since"], form.get("skip", ""))
+    return _activity_url(name) if form.get("activity") else ""
+
+
 _TEMPLATES = load_templates(__package__)
 _TEMPLATES.globals |= {
     "static_url": _static_url,

@@ -425,15 +425,16 @@ function setTags(tags) {
   announce(shownTags().join(", ") || texts().noTags);
 }
 
+const parameterOf = (box) => box.form.elements[`utm_${box.name.replace("_tag", "")}`];
+
 // Returns the campaign parameters that will become tags, each with its checkbox. See link_form.py.
 function parameterTags() {
-  const { elements } = tagField().form;
   const boxes = [...tagField().form.querySelectorAll("[name$=_tag]:checked")];
-  const tagOf = (box) => splitTags(elements[`utm_${box.name.replace("_tag", "")}`].value).join(" ").slice(0, 64).trim();
+  const tagOf = (box) => splitTags(parameterOf(box).value).join(" ").slice(0, 64).trim();
   return boxes.map((box) => [tagOf(box), box]).filter(([tag]) => tag);
 }
 
-// If such a tag has been renamed, the link gets the new name, unless the user types the old one.
+// If the tag of a campaign was renamed, the link gets the new name, unless the user types the old one.
 const newTagNames = new Map();
 const currentName = (tag) => !chosenTags().includes(tag) && newTagNames.get(tag) || tag;
 const campaignTags = () => parameterTags().map(([tag, box]) => [currentName(tag), box]);
@@ -442,10 +443,14 @@ let lookupTimer;
 
 async function lookUpRenamedTags() {
   for (const [tag] of tagField() ? parameterTags() : []) {
-    const name = await fetch(`/ui/tags?renamed=${encodeURIComponent(tag)}`).then((response) => response.ok && response.json()).catch(() => null);
-    const hasChanged = Boolean(name || newTagNames.get(tag));
-    newTagNames.set(tag, name);
-    if (hasChanged && tagField()) showTags();
+    try {
+      const response = await fetch(`/ui/tags?renamed=${encodeURIComponent(tag)}`);
+      const name = await response.json();
+      if (!response.ok || name === (newTagNames.get(tag) ?? null)) continue;
+      newTagNames.set(tag, name);
+      if (tagField()) showTags();
+    } catch { // the service still uses the new name
+    }
   }
 }
 
@@ -478,9 +483,15 @@ function showTags() {
     button.dataset.color = new TextEncoder().encode(tag).reduce((sum, byte) => sum + byte, 0) % 6; // as in labels.py
     tagField().before(button);
   }
-  const note = document.getElementById("renamed");
-  const renamed = parameterTags().filter(([tag]) => currentName(tag) !== tag);
-  note?.replaceChildren(renamed.map(([tag]) => note.dataset.text.replace("{}", () => currentName(tag))).join(" "));
+  showRenamedTags();
+}
+
+function showRenamedTags() {
+  for (const note of document.querySelectorAll("[data-renamed]")) {
+    const [tag] = parameterTags().find(([, box]) => note.parentElement.contains(parameterOf(box))) ?? [];
+    const text = tag && currentName(tag) !== tag ? note.dataset.renamed.replace("{}", () => currentName(tag)) : "";
+    if (note.textContent !== text) note.textContent = text; // otherwise, screen readers would repeat it
+  }
 }
 
 // Add the tags in `text`, and leave `rest` in the field.
@@ -619,6 +630,7 @@ for (const name of ["pointermove", "pointerdown"]) {
 document.addEventListener("input", (event) => {
   if (event.isTrusted) complain("");
   event.target.form?.querySelector(".saved")?.remove();
+  event.target.closest(".settings")?.classList.add("edited");
   if (event.isTrusted && event.target.id === "code") document.querySelector("[name=suggested_code]")?.remove();
 });
 
@@ -716,14 +728,28 @@ document.addEventListener("click", (event) => {
 // The filter looks like a menu, but Firefox would open it only on the second click.
 document.addEventListener("click", ({ target }) => { if (target.id === "tag-filter") target.showPicker?.(); });
 
-// Highlight the words of the search in the rows. A slash separates words too, because a target has several elements.
+// Return the text node and the offset for a position in the text of an element. Its children have no further elements.
+function locate(element, offset) {
+  for (const node of [...element.childNodes].map((child) => child.firstChild ?? child)) {
+    if (offset <= node.length) return [node, offset];
+    offset -= node.length;
+  }
+}
+
 function highlightMatches() {
-  const search = new URL(document.getElementById("links")?.dataset.view ?? "/", location).searchParams.get("q");
-  const words = (search?.match(/[^\s"“”/]+/g) ?? []).map((word) => new RegExp(word.replace(/\W/g, "\\$&"), "gi"));
-  const parts = words.length ? document.querySelectorAll("#links .links .name :not(.state, .hint, small)") : [];
-  const ranges = [...parts].flatMap((part) => [...part.childNodes]).flatMap((node) => words
-    .flatMap((word) => [...node.data?.matchAll(word) ?? []])
-    .map(({ 0: text, index }) => new StaticRange({ startContainer: node, startOffset: index, endContainer: node, endOffset: index + text.length })));
+  const search = new URL(document.getElementById("links")?.dataset.view ?? "/", location).searchParams.get("q") ?? "";
+  const words = search.replace(/https:\/\/(www\.)?|\?\S*/g, "").match(/[^\s"“”]+/g) ?? []; // rows show shortened URLs
+  const ranges = [];
+  for (const element of document.querySelectorAll("#links li :is(.name > :first-child, .title, .tag, .target > span)")) {
+    for (const word of words) {
+      for (const { 0: text, index } of element.textContent.matchAll(new RegExp(word.replace(/\W/g, "\\$&"), "gi"))) {
+        const range = new Range();
+        range.setStart(...locate(element, index));
+        range.setEnd(...locate(element, index + text.length));
+        ranges.push(range);
+      }
+    }
+  }
   CSS.highlights?.set("match", new Highlight(...ranges));
 }
 
