@@ -602,7 +602,7 @@ function showPoint(graph, x) {
   const names = document.querySelectorAll("#numbers thead th");
   const [time, ...counts] = rows[position].cells;
   const reading = graph.querySelector(".reading");
-  reading.textContent = [time.textContent, ...counts.map((each, n) => `${names[n + 1].textContent}: ${each.textContent}`)].join("\n");
+  reading.textContent = [time.textContent, ...counts.map((each, n) => `${names[n + 1].textContent}: ${each.textContent.trim()}`)].join("\n");
   reading.hidden = false;
   const isLeft = position < rows.length / 2; // then the text is to the right of the point
   reading.style.left = isLeft ? `${(position + 1) / rows.length * 100}%` : "auto";
