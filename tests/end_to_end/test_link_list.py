@@ -41,8 +41,9 @@ def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: S
 def test_a_long_url_in_the_filter_fits_on_a_phone(chromium: Browser, system: System) -> None:
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui?target=https://example.com/{'a' * 100}")
-        _check(page)
+        for name in ("target", "q"):
+            page.goto(f"{pages_of(system)}/ui?{name}=https://example.com/{'z' * 100}")
+            _check(page)
 
 
 def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browser, system: System) -> None:
@@ -361,11 +362,11 @@ def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, 
 
 
 def test_a_phone_shows_the_end_of_a_long_target_without_its_directory(chromium: Browser, system: System) -> None:
-    create_link(system, url="https://example.com/blog/2026/customer-stories/europe/story-18", tags=["directory"])
+    create_link(system, url="https://example.com/blog/2026/customers/europe/new-story-18", tags=["directory"])
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?tag=directory")
-        target = page.get_by_text("example.com/blog/2026/customer-stories/europe/story-18")
+        target = page.get_by_text("example.com/blog/2026/customers/europe/new-story-18")
         assert target.evaluate("(target) => target.scrollWidth <= target.clientWidth")
         _check(page)
 

@@ -184,7 +184,7 @@ def test_the_form_shows_the_new_name_of_a_renamed_campaign_tag(chromium: Browser
         for section in ("Title, tags, expiry", "Campaign (UTM)"):
             page.get_by_text(section).click()
         page.get_by_label("Campaign name").fill("Fall")
-        note = page.get_by_text("Its tag is now called “harvest”")
+        note = page.get_by_text("This link will be tagged “harvest”")
         expect(note).to_be_visible()
         expect(tag_buttons(page)).to_have_text(["harvest"])
         page.get_by_label("Tags", exact=True).fill("fall,")

@@ -296,10 +296,11 @@ async def test_access_can_be_revoked_from_the_page(
     [(path, field, value)] = re.findall(
         r'action="(\S+)"><input [^>]*><button [^>]*name="(\w+)" value="(\S+)"', page.text
     )
-    asked = await browser.post(path, data={field: value, "activity": "yes"})
+    asked = await browser.post(path, data={field: value, "from_activity": "yes"})
     assert question in text_of(asked)
-    done = await browser.post(path, data={**hidden_fields(asked), "confirmed": "yes"})
-    assert done.headers["Location"] == follow(asked, "Cancel") == page.url.raw_path.decode()
+    assert follow(asked, "Cancel") == page.url.raw_path.decode()
+    done = await browser.post(path, data={**hidden_fields(asked), "confirmed": "yes"}, follow_redirects=True)
+    assert re.search(f"Activity of {name} The (key has been revoked|person has been removed)", text_of(done))
 
 
 async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: httpx.AsyncClient, links: Links) -> None:

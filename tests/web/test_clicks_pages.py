@@ -68,7 +68,7 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
     renamed = await campaign.post(action, data=hidden_fields(question), follow_redirects=True)
     assert renamed.url.path == "/ui/tags/easter" and "Renamed the tag of 2 links." in text_of(renamed)
     assert figures(renamed)["Clicks by people"] == "27"
-    assert "easter 2 links 0 pets 1 link 0 Edit About" in text_of(await campaign.get("/ui/tags"))
+    assert "easter 2 links 0 pets 1 link 0 Edit These totals" in text_of(await campaign.get("/ui/tags"))
 
 
 async def test_deleting_a_tag_on_its_page_leads_to_the_remaining_tags(campaign: httpx.AsyncClient) -> None:
@@ -526,7 +526,7 @@ async def test_pages_have_at_most_60_kb(browser: httpx.AsyncClient, stats: Sqlit
     await stats.record([access_event("cat", n, clock.at, referer=source) for n, source in enumerate(sources)])
     page = await browser.get("/ui/links/cat?period=12m")
     assert len(page.content) < 60_000
-    assert '<th scope="row">Nov 2026<td>300<' in page.text, "a long period is shown by month"
+    assert '<th scope="row">Nov 2026<td>300\n' in page.text, "a long period is shown by month"
 
 
 async def test_an_unknown_country_is_explained(

@@ -11,7 +11,7 @@ import pytest
 from sqlalchemy import update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from tests.web.conftest import Clock
+from tests.web.conftest import API_KEY, Clock
 from tests.web.pages import found, shorten, text_of
 from tests.web.test_list_changes import change, hidden_fields
 from urlshortener.accounts.api_keys import ApiKeys
@@ -57,8 +57,9 @@ async def test_an_admin_invites_a_colleague_who_chooses_a_password(browser: http
 
 async def test_an_admin_is_warned_before_creating_a_link_that_only_works_locally(browser: httpx.AsyncClient) -> None:
     warning = "only work on this computer"
-    local = {"Host": "localhost:8080", "Cookie": "; ".join(map("=".join, browser.cookies.items()))}
-    assert warning in text_of(await browser.get("/ui/people", headers=local))
+    local = "http://localhost:8080"
+    await browser.post(f"{local}/ui/sign-in", data={"key": API_KEY}, headers={"Origin": local})
+    assert warning in text_of(await browser.get(f"{local}/ui/people"))
     assert warning not in text_of(await browser.get("/ui/people"))
 
 

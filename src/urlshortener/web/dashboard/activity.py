@@ -75,6 +75,7 @@ class ActivityPage:
             histories=await self._links.histories(principal, single_codes, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
+            is_revoked="revoked" in request.query_params,
             is_first_page=before is None,
             shows_each="each" in request.query_params,
             activity_page_url=_url,

@@ -16,7 +16,7 @@ from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.tags import normalise_tag, split_tags
+from urlshortener.links.tags import normalise_tag, normalise_tags, split_tags
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES, TAGS
@@ -311,9 +311,9 @@ def _finished(
     If they stayed selected, the next action could include them unnoticed.
     """
     changed = [code for code in codes if code not in toggled]  # keeps the URL short
-    added = split_tags(form["tag"]) if form["action"] == "add_tag" else []
-    tag = [normalise_tag(name) for name in added if len(added) == 1]
-    return redirect(view.url_of(HOME, done=form["action"], count=count, changed=changed, toggled=toggled, added=tag))
+    tags = normalise_tags(split_tags(form["tag"])) if form["action"] == "add_tag" else ()
+    added = tags if len(tags) == 1 else ()  # the message names only a single tag
+    return redirect(view.url_of(HOME, done=form["action"], count=count, changed=changed, toggled=toggled, added=added))
 
 
 def _finished_tag(form: Mapping[str, str], count: int) -> Response:

@@ -242,14 +242,19 @@ def _activity_url(name: str) -> str:
 
 def return_fields(form: Mapping[str, str]) -> Mapping[str, str]:
     """Return the fields of a form that `return_url` reads."""
-    return {name: form.get(name, "") for name in ("since", "skip", "activity")}
+    return {name: form.get(name, "") for name in ("since", "skip", "from_activity")}
 
 
 def return_url(name: str, form: Mapping[str, str]) -> str:
-    """The undo preview or the activity of a person or a key, if the form was sent from there. Otherwise empty."""
+    """Return the URL of the undo preview or the activity page that sent the form, or an empty string.
+
+    After a confirmation, the activity page says that this name has lost its access.
+    """
     if form.get("since"):
         return undo_url(name, form["since"], form.get("skip", ""))
-    return _activity_url(name) if form.get("activity") else ""
+    if not form.get("from_activity"):
+        return ""
+    return _activity_url(name) + ("&revoked=1" if "confirmed" in form else "")
 
 
 _TEMPLATES = load_templates(__package__)

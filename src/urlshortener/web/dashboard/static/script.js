@@ -449,7 +449,7 @@ async function lookUpRenamedTags() {
       if (!response.ok || name === (newTagNames.get(tag) ?? null)) continue;
       newTagNames.set(tag, name);
       if (tagField()) showTags();
-    } catch { // the service still uses the new name
+    } catch { // keep the name that is already known
     }
   }
 }
@@ -630,7 +630,6 @@ for (const name of ["pointermove", "pointerdown"]) {
 document.addEventListener("input", (event) => {
   if (event.isTrusted) complain("");
   event.target.form?.querySelector(".saved")?.remove();
-  event.target.closest(".settings")?.classList.add("edited");
   if (event.isTrusted && event.target.id === "code") document.querySelector("[name=suggested_code]")?.remove();
 });
 
@@ -728,7 +727,7 @@ document.addEventListener("click", (event) => {
 // The filter looks like a menu, but Firefox would open it only on the second click.
 document.addEventListener("click", ({ target }) => { if (target.id === "tag-filter") target.showPicker?.(); });
 
-// Return the text node and the offset for a position in the text of an element. Its children have no further elements.
+// Return the text node and the offset for a position in the text of an element. It may have only one level of children.
 function locate(element, offset) {
   for (const node of [...element.childNodes].map((child) => child.firstChild ?? child)) {
     if (offset <= node.length) return [node, offset];
@@ -738,7 +737,7 @@ function locate(element, offset) {
 
 function highlightMatches() {
   const search = new URL(document.getElementById("links")?.dataset.view ?? "/", location).searchParams.get("q") ?? "";
-  const words = search.replace(/https:\/\/(www\.)?|\?\S*/g, "").match(/[^\s"“”]+/g) ?? []; // rows show shortened URLs
+  const words = search.replace(/https:\/\/(?:www\.)?([^\s?]*)\S*/g, "$1").match(/[^\s"“”]+/g) ?? []; // rows show shortened URLs
   const ranges = [];
   for (const element of document.querySelectorAll("#links li :is(.name > :first-child, .title, .tag, .target > span)")) {
     for (const word of words) {
