@@ -17,7 +17,7 @@ from urlshortener.web.translation import country_name, translate
 _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8
 _CAMPAIGN_QUERY = re.compile("utm_[a-z]+=[^&#]+(?:&utm_[a-z]+=[^&#]+)*")
 _USUAL_PREFIX = re.compile(r"^https://(?:www\.(?=[\w-]+\.\w))?")  # `www.com` keeps its first part
-_ADDRESS = re.compile(r"((?:\w+://)?+[^/?#]+)(/[^?#]{4,})(/[^?#]{11}.*)")
+_ADDRESS = re.compile(r"((?:\w+://)?+[^/?#]+)(/[^?#]{4,})(/[^?#]{11}.*)")  # host, directory, rest
 _MAX_LENGTH_ON_PHONE = 28  # longer addresses are shortened on phones
 _JAPANESE_PUNCTUATION = frozenset("・、。「」")
 _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
@@ -105,8 +105,8 @@ def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[s
 def split_address(address: str) -> tuple[str, str, str]:
     """Split a shortened target into its host, its directory and the rest, so that phones can omit the directory.
 
-    The rest is longer than `/index.html`, so that it tells links apart. If little or nothing could be omitted, the
-    first part is the whole address.
+    The rest has at least 12 characters, because an ending such as `/index.html` does not identify a page. If omitting
+    the directory would save too little, the first part is the whole address and the others are empty.
     """
     parts = _ADDRESS.fullmatch(address) if len(address) > _MAX_LENGTH_ON_PHONE else None
     return (parts[1], parts[2], parts[3]) if parts else (address, "", "")

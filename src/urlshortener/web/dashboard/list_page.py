@@ -262,7 +262,7 @@ class ListPages:
         if 0 < len(codes) <= _MAX_NAMED_LINKS:
             with suppress(Unavailable):
                 existing = await self._links.get_many(principal, list(filter(is_link_key, codes)))
-        tag = query.get("added", "")
+        tag = query.get("added", "")  # anybody can forge this too, so a listed link must have the tag
         is_listed = any(tag in link.tags for link in page.links if not codes or link.code in codes)
         return message_of(action, count, existing if len(existing) == len(codes) else (), tag if is_listed else "")
 

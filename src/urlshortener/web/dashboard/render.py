@@ -64,7 +64,7 @@ _TYPES = {
 }
 _OMITTED = {
     "script.js": rb"(?m)^ *// .*\n| // .*|^\s+",  # comments, indentation and empty lines
-    "style.css": rb'/\*.*?\*/|(?<=[{};:,\n])\s+(?!["\s])|;?\s+(?=})| (?={)',  # also spaces around punctuation
+    "style.css": rb'/\*.*?\*/|(?<=[{};:,\n])\s+(?!["\s])|;?\s+(?=})| (?={)',  # comments and needless spaces
 }
 
 
@@ -248,7 +248,7 @@ def return_fields(form: Mapping[str, str]) -> Mapping[str, str]:
 def return_url(name: str, form: Mapping[str, str]) -> str:
     """Return the URL of the undo preview or the activity page that sent the form, or an empty string.
 
-    After a confirmation, the activity page says that this name has lost its access.
+    After a confirmation, the activity page reports that the key was revoked or the person was removed.
     """
     if form.get("since"):
         return undo_url(name, form["since"], form.get("skip", ""))

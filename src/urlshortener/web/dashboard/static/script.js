@@ -727,7 +727,7 @@ document.addEventListener("click", (event) => {
 // The filter looks like a menu, but Firefox would open it only on the second click.
 document.addEventListener("click", ({ target }) => { if (target.id === "tag-filter") target.showPicker?.(); });
 
-// Return the text node and the offset for a position in the text of an element. It may have only one level of children.
+// Convert an offset in an element's text to a text node and an offset in it. Child elements must contain only text.
 function locate(element, offset) {
   for (const node of [...element.childNodes].map((child) => child.firstChild ?? child)) {
     if (offset <= node.length) return [node, offset];
