@@ -4,7 +4,6 @@ The screenshots are saved in build/screenshots: light and dark, wide and narrow.
 """
 
 import argparse
-import asyncio
 import contextlib
 import math
 import os
@@ -14,21 +13,18 @@ import signal
 import sqlite3
 from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta
-from itertools import groupby, product
+from itertools import product
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import httpx
-from playwright.sync_api import Browser, sync_playwright
+from playwright.sync_api import Browser, Page, sync_playwright
 
+from tests.end_to_end.past_clicks import replace_clicks
 from tests.end_to_end.systems import API_KEY, WITH_KEY, Process
-from urlshortener.analytics.access_record import AccessReader
 from urlshortener.analytics.locations import Locations
-from urlshortener.analytics.sqlite.repository import SqliteAnalytics
-from urlshortener.bootstrap.backends import open_database, open_link_clicks
 from urlshortener.clock import utc_now
 from urlshortener.events.event import AccessEvent, EventId
-from urlshortener.settings import Settings
 
 ROOT = Path(__file__).parents[1]
 PUBLIC_URL = "https://go.acme.example"
@@ -102,7 +98,7 @@ def start_with_examples(service: Process) -> None:
     service.start()
     _create_examples(service)
     service.stop()
-    asyncio.run(_backdate_and_add_clicks(service.folder / "data", utc_now()))
+    _backdate_and_add_clicks(service.folder / "data", utc_now())
     service.start()
 
 
@@ -118,23 +114,12 @@ def _create_examples(service: Process) -> None:
         service.ask(*arguments).check_returncode()
 
 
-async def _backdate_and_add_clicks(folder: Path, now: datetime) -> None:
+def _backdate_and_add_clicks(folder: Path, now: datetime) -> None:
     """Make the links older, and count their clicks since then. The service must be stopped."""
     with contextlib.closing(sqlite3.connect(folder / "links.db")) as connection, connection:
         times = [(f"{now - timedelta(link.age_days):%F %T.%f}", link.code) for link in EXAMPLES]
         connection.executemany("UPDATE links SET created_at = ? WHERE code = ?", times)
-    settings, reader = Settings.read({"DATA_DIR": str(folder)}), AccessReader(Locations())
-    # A store ignores the sources and times of late clicks. So use a new one, whose clock follows the events.
-    (folder / "stats.db").unlink()
-    analytics = SqliteAnalytics(folder / "stats.db", retention=settings.series_retention, clock=lambda: now)
-    for _, group in groupby(sorted(_events(now), key=lambda event: event.at), lambda event: event.at.date()):
-        events = list(group)
-        now = events[-1].at
-        await analytics.record([reader.read(event) for event in events])
-    database = open_database(settings)
-    await open_link_clicks(database).save(await analytics.get_many([link.code for link in EXAMPLES]))
-    await analytics.close()
-    await database.close()
+    replace_clicks(folder, _events(now), Locations())
 
 
 def _events(now: datetime) -> Iterator[AccessEvent]:
@@ -165,9 +150,16 @@ def take_screenshots(browser: Browser, url: str, folder: Path, language: str) ->
             page.request.post("/ui/sign-in", form={"key": API_KEY}, headers={"Origin": url}, max_redirects=0)
             for name, path in PAGES.items():
                 page.goto(path, wait_until="networkidle" if name == "tags" else "load")  # tags load their clicks later
-                page.screenshot(path=folder / f"{name}-{window}-{scheme}.png", full_page=True)
                 if name in _IN_README and (window, scheme, language) == ("wide", "light", "en"):
                     page.screenshot(path=ROOT / "docs" / "pictures" / f"{name}.png")
+                _save_whole_page(page, folder / f"{name}-{window}-{scheme}.png")
+                page.set_viewport_size({"width": width, "height": height})
+
+
+def _save_whole_page(page: Page, path: Path) -> None:
+    """Enlarge the window to the size of the page. With `full_page`, sticky bars would be in the middle of it."""
+    page.set_viewport_size(page.evaluate("({ width: innerWidth, height: document.documentElement.scrollHeight })"))
+    page.screenshot(path=path)
 
 
 def main() -> None:

@@ -2,13 +2,11 @@
 
 import logging
 import os
-from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
-from mmdb_writer import MMDBWriter
-from netaddr import IPSet  # type: ignore[import-untyped]
 
+from tests.analytics.geo_database import write_geo_database
 from urlshortener.analytics.locations import UNKNOWN, Location, Locations
 
 BERLIN = {"country": {"iso_code": "DE"}, "city": {"names": {"en": "Berlin (Mitte)", "de": "Berlin"}}}
@@ -19,16 +17,6 @@ NOWHERE = Location(UNKNOWN, None)
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
     return tmp_path / "locations.mmdb"
-
-
-def _write(path: Path, networks: Mapping[str, object], database_type: str = "GeoIP2-City") -> None:
-    """Replace a database in one step, as `geoipupdate` does."""
-    writer = MMDBWriter(6, database_type, ipv4_compatible=True)
-    for network, record in networks.items():
-        writer.insert_network(IPSet([network]), record)  # type: ignore[arg-type]
-    new = path.with_suffix(".new")
-    writer.to_db_file(str(new))
-    new.replace(path)
 
 
 def test_without_a_file_only_countries_are_found() -> None:
@@ -43,7 +31,7 @@ def test_a_file_has_countries_and_cities(path: Path) -> None:
     long_name = {"country": {"iso_code": "GB"}, "city": {"names": {"en": "Llanfair" * 20}}}
     registered = {"registered_country": {"iso_code": "US"}}
     networks = {"1.0.0.0/24": BERLIN, "2001:db8::/48": PARIS, "2.0.0.0/24": registered, "3.0.0.0/24": long_name}
-    _write(path, {**networks, "4.0.0.0/24": {"asn": 1}, "5.0.0.0/24": "text"})
+    write_geo_database(path, {**networks, "4.0.0.0/24": {"asn": 1}, "5.0.0.0/24": "text"})
     locations = Locations(path)
     assert locations.find("1.0.0.0") == ("DE", "Berlin, DE")
     assert locations.find("2001:db8::") == ("FR", "Paris, FR")
@@ -57,7 +45,7 @@ def test_a_file_has_countries_and_cities(path: Path) -> None:
     ("database_type", "owner"), [("DBIP-City-Lite", "DB-IP"), ("GeoLite2-Country", "MaxMind"), ("GeoIP2-City", "None")]
 )
 def test_free_databases_require_an_attribution(path: Path, database_type: str, owner: str) -> None:
-    _write(path, {"1.0.0.0/24": BERLIN}, database_type)
+    write_geo_database(path, {"1.0.0.0/24": BERLIN}, database_type)
     assert owner in str(Locations(path).attribution)
 
 
@@ -66,7 +54,7 @@ def test_free_databases_require_an_attribution(path: Path, database_type: str, o
 )
 def test_an_invalid_address_has_no_location(path: Path, address: str | None) -> None:
     assert Locations().find(address) == NOWHERE
-    _write(path, {"1.0.0.0/24": BERLIN})
+    write_geo_database(path, {"1.0.0.0/24": BERLIN})
     assert Locations(path).find(address) == NOWHERE
 
 
@@ -74,7 +62,7 @@ def test_the_previous_content_remains_in_use_while_the_file_is_invalid(
     path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO)
-    _write(path, {"1.0.0.0/24": BERLIN, "2.0.0.0/24": BERLIN, "3.0.0.0/24": BERLIN})
+    write_geo_database(path, {"1.0.0.0/24": BERLIN, "2.0.0.0/24": BERLIN, "3.0.0.0/24": BERLIN})
     locations = Locations(path)
     assert locations.find("1.0.0.0").country == "DE"
 
@@ -84,7 +72,7 @@ def test_the_previous_content_remains_in_use_while_the_file_is_invalid(
     locations.reload()
     assert locations.find("3.0.0.0").country == "DE"
 
-    _write(path, {"1.0.0.0/24": PARIS})
+    write_geo_database(path, {"1.0.0.0/24": PARIS})
     locations.reload()
     locations.reload()
     assert locations.find("1.0.0.0").country == "FR"
@@ -95,6 +83,6 @@ def test_the_previous_content_remains_in_use_while_the_file_is_invalid(
 def test_a_missing_file_is_opened_when_it_appears(path: Path) -> None:
     locations = Locations(path)
     assert locations.find("84.200.1.0") == ("DE", None)
-    _write(path, {"84.200.0.0/16": PARIS})
+    write_geo_database(path, {"84.200.0.0/16": PARIS})
     locations.reload()
     assert locations.find("84.200.1.0") == ("FR", "Paris, FR")

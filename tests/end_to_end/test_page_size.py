@@ -1,19 +1,34 @@
 """How many bytes a browser with an empty cache transfers for a page, with headers, styles, scripts and images."""
 
 import random
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing
+from datetime import date, timedelta
 
 import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
+from tests.analytics.geo_database import write_geo_database
 from tests.end_to_end.client import create_link, follow_links
+from tests.end_to_end.past_clicks import replace_clicks
 from tests.end_to_end.systems import WITH_KEY, System, all_in_one
-from tests.end_to_end.test_clicks_pages import open_clicks
 from tests.end_to_end.test_dashboard import pages_of, sign_in
+from urlshortener.analytics.locations import Locations
+from urlshortener.clock import utc_now
+from urlshortener.events.event import AccessEvent, EventId
 
 MAX_BYTES = 60_000
+COUNTRIES = (
+    *("AE", "AR", "AT", "AU", "BA", "BR", "CA", "CD", "CH", "DE", "DO"),
+    *("ES", "FR", "GB", "ID", "IN", "IT", "JP", "NZ", "PG", "SA", "US"),
+)
+SYSTEMS = ("Windows", "iPhone", "iPad", "Android", "HarmonyOS", "CrOS", "Macintosh", "Tizen TV", "Linux")
+BROWSERS = (
+    *("Chrome/", "Firefox/", "Safari/", "Edg", "OPR/", "SamsungBrowser", "YaBrowser", "Vivaldi", "DuckDuckGo", "Brave"),
+    *("UCBrowser", "MiuiBrowser", "HuaweiBrowser", "Whale/", "Silk/", "Trident/", "GSA/", "Instagram", "FBAV/"),
+    *("Line/", "KAKAOTALK", "MicroMessenger"),
+)
 PAGES = (
     "",
     "/links/link-0?period=30d&why=1",
@@ -23,8 +38,10 @@ PAGES = (
     "/tags",
     "/tags/sale",
     "/clicks",
+    "/clicks?period=30d&why=1&source=a-rather-long-host-name-1.example",
     "/qr-codes",
     "/qr-codes?tag=poster",
+    "/qr-codes?tag=long-names",
     "/live",
     "/import",
     "/people",
@@ -40,7 +57,7 @@ PAGES = (
 
 @pytest.fixture
 def system() -> Iterator[System]:
-    with closing(all_in_one({"TRUSTED_PROXIES": "127.0.0.0/8"})) as system:
+    with closing(all_in_one()) as system:
         system.start()
         yield system
 
@@ -48,34 +65,60 @@ def system() -> Iterator[System]:
 def create_full_list(system: System) -> list[str]:
     """Create more links than fit on a page. Their texts are long and random, so that they compress badly."""
     noise = random.Random(0).randbytes
+
+    def japanese(length: int) -> str:
+        return "".join(chr(ord("一") + 7 * byte) for byte in noise(length))
+
+    for _ in range(40):  # older, so that they are not on the first page
+        create_link(system, code=noise(16).hex(), title=japanese(30), tags=["long-names"])
     return [
         create_link(
             system,
             f"https://example.com/{noise(500).hex()}?utm_source={noise(20).hex()}",
             code=f"link-{number}",
-            title=noise(32).hex(),
-            tags=["sale", "poster" if number else "flyer", *(noise(10).hex() for _ in range(8))],
+            title=japanese(30),
+            tags=["sale", "poster" if number else "flyer", *(japanese(8) for _ in range(8))],
         )
         for number in range(41)
     ]
 
 
-def add_history_and_clicks(system: System, code: str) -> int:
-    """Change a link often, and follow it from many sources and countries. Return the number of clicks."""
-    rng, clicks = random.Random(0), 300
+def add_history(system: System, code: str) -> None:
+    rng = random.Random(0)
     with httpx.Client(base_url=system.shortener, timeout=10) as client:
         for query in ["?utm_source=poster", ""] * 20:  # the page then offers to restore the parameter
             url = f"https://example.com/{rng.randbytes(100).hex()}{query}"
             change = {"url": url, "expires_at": "2099-01-01T00:00:00Z"}
             client.patch(f"/api/v1/urls/{code}", json=change, headers=WITH_KEY).raise_for_status()
-        for number in range(clicks):
-            headers = {
-                "User-Agent": "Mozilla/5.0 (X11; Linux x86_64; rv:145.0) Gecko/20100101 Firefox/145.0",
-                "Referer": f"https://a-rather-long-host-name-{number}.example/",
-                "X-Forwarded-For": f"{rng.randrange(77, 96)}.{rng.randrange(256)}.0.1",
-            }
-            assert client.get(f"/{code}", headers=headers).status_code == 307
-    return clicks
+
+
+def add_clicks(system: System, codes: Sequence[str]) -> None:
+    """Count clicks that fill every table, and the longest graph with its previous period. Restarts the service."""
+    process = system.shortener_process
+    cities = {
+        f"77.{number}.0.0/16": {"country": {"iso_code": country}, "city": {"names": {"en": f"Springfield {number}"}}}
+        for number, country in enumerate(COUNTRIES)
+    }
+    write_geo_database(process.folder / "cities.mmdb", cities)
+    process.stop()
+    replace_clicks(process.folder / "data", events(codes), Locations(process.folder / "cities.mmdb"))
+    process.start()
+
+
+def events(codes: Sequence[str]) -> Iterator[AccessEvent]:
+    rng, now = random.Random(0), utc_now()
+    for number, code in enumerate([*codes, *[codes[0]] * 10_000]):
+        at = now - timedelta(days=0 if number < len(codes) else rng.uniform(0, 220))
+        user_agent = f"Mozilla/5.0 ({rng.choice(SYSTEMS)}) {rng.choice(BROWSERS)}"
+        address = f"77.{rng.randrange(len(COUNTRIES))}.0.0"
+        referrer = f"https://a-rather-long-host-name-{rng.randrange(100)}.example/"
+        yield AccessEvent(EventId("past", number), code, at, user_agent, address, referrer)
+
+
+def last_three_months() -> tuple[date, date]:
+    """Return their first and last day. The graph of four months would have only a point for each month."""
+    last = utc_now().date().replace(day=1) - timedelta(days=1)
+    return (last - timedelta(days=75)).replace(day=1), last
 
 
 def import_40_links(page: Page, system: System) -> str:
@@ -107,18 +150,23 @@ def bytes_of_first_visit(page: Page, url: str) -> int:
 @pytest.mark.timeout(300)
 def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System) -> None:
     codes = create_full_list(system)
-    follow_links(system, codes)
-    clicks = len(codes) + add_history_and_clicks(system, codes[0])
+    add_history(system, codes[0])
+    add_clicks(system, codes)
+    first, last = last_three_months()
+    longest_graph = f"/links/link-0?why=1&from={first}&to={last}"
     with chromium.new_context(timezone_id="UTC") as context:
         page = context.new_page()
         sign_in(page, system)
-        open_clicks(page, system, "/ui/clicks", clicks)
-        assert page.locator(".breakdowns a[href*=country]").count() == 20
+        page.goto(f"{pages_of(system)}/ui{longest_graph}")
+        expect(page.locator("#numbers tbody tr")).to_have_count((last - first).days + 1)
+        for dimension in ("source", "country", "city", "browser"):
+            expect(page.locator(f".breakdowns a[href*={dimension}]")).to_have_count(20)
         imported = import_40_links(page, system)
         page.get_by_role("button", name="日本語").click()  # its texts need the most bytes
         expect(page.locator("html")).to_have_attribute("lang", "ja")
-        urls = [f"{pages_of(system)}/ui{path}" for path in PAGES]
+        urls = [f"{pages_of(system)}/ui{path}" for path in (*PAGES, longest_graph, f"{longest_graph}&country=DE")]
         urls += [imported, f"{imported}?qr"]
+        follow_links(system, codes)  # for the page "Live"
         urls += [system.shortener + path for path in ("/docs", "/link-0+", "/unknown")]
         sizes = {url: bytes_of_first_visit(page, url) for url in urls}
     assert max(sizes.values()) <= MAX_BYTES, sizes

@@ -1,10 +1,23 @@
 """Pages are compressed, but their size does not reveal their content to other sites."""
 
-import httpx
+import gzip
 
+import httpx
+import pytest
+from starlette.requests import Request
+from starlette.responses import HTMLResponse
+
+from tests.web.conftest import Clock
 from tests.web.pages import shorten
+from urlshortener.analytics.access_record import AccessReader
+from urlshortener.analytics.dimensions import DIMENSIONS
+from urlshortener.analytics.locations import Locations
+from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+from urlshortener.events.event import AccessEvent, EventId
+from urlshortener.web.compression import compress_page
 
 SECRET = "q7Zk2LwX9vRb4TnYc5Hs8DmJ1gPf6VxA3eUo0KiNtBzQyWrE"
+MARKER = "<!--gzip-->"
 NOISE = 12  # bytes: the page contains a hash of its content
 
 
@@ -44,3 +57,42 @@ async def test_a_qr_code_is_compressed_as_svg_but_not_as_png(browser: httpx.Asyn
     svg = await browser.get("/ui/qr/cat.svg", headers={"Sec-Fetch-Site": "same-origin"})
     assert int(svg.headers["content-length"]) < len(svg.content) / 2
     assert "content-encoding" not in (await browser.get("/ui/qr/cat.png")).raise_for_status().headers
+
+
+@pytest.mark.parametrize("path", ["/ui/clicks", "/ui/links/cat", "/ui/tags/pets", "/ui/tags"])
+@pytest.mark.parametrize("parameter", ["", *DIMENSIONS, "start", "period", "from", "why"])
+async def test_fully_compressed_parts_contain_no_text_from_the_url_or_from_visitors(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str, parameter: str
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat", tags="pets")
+    event = AccessEvent(
+        EventId("epoch", 0), "cat", clock.at, "Mozilla/5.0 (X11) Firefox/145.0 guess", referer="https://guess.example/"
+    )
+    await stats.record([AccessReader(Locations()).read(event)])
+    page = await browser.get(path, params={parameter: "guess"}, headers={"Accept-Encoding": "identity"})
+    parts = page.raise_for_status().text.split(MARKER)
+    assert len(parts) > 1 and len(parts) % 2, "markers come in pairs"
+    assert not any("guess" in part for part in parts[1::2])
+    assert "guess.example" in page.text or parameter or path == "/ui/tags"
+
+
+@pytest.mark.parametrize(
+    ("layout", "is_revealed"),
+    [
+        ("|{secret} {guess}|", True),
+        ("{secret} {guess}", False),
+        ("|{secret}|{guess}", False),
+        ("{guess}|{secret}|", False),
+        ("{secret}|{guess}|", False),
+        ("|{secret}||{guess}|", False),
+    ],
+)
+async def test_references_stay_within_a_marked_part(layout: str, is_revealed: bool) -> None:
+    request = Request({"type": "http", "headers": [(b"accept-encoding", b"gzip")]})
+    sizes = []
+    for guess in (SECRET, SECRET[::-1]):
+        page = layout.format(secret=SECRET, guess=guess)
+        response = await compress_page(request, HTMLResponse(page.replace("|", MARKER)))
+        assert gzip.decompress(response.body).decode() == page.replace("|", "")
+        sizes.append(len(response.body))
+    assert (sizes[0] != sizes[1]) == is_revealed

@@ -2,19 +2,24 @@
 
 gzip replaces repeated text with references. If a page contains a secret and text from an attacker, its size therefore
 shows whether they match (BREACH). Where another site may have chosen the URL, private pages are compressed without
-references, with Huffman coding only.
+references, with Huffman coding only. Templates can mark parts that contain no such text. References are then used
+within each of these parts.
 """
 
 import asyncio
+import gzip
+import struct
 import zlib
+from itertools import cycle
 
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
 from urlshortener.web.negotiation import preferences
 
-_LEVEL = 4
-_GZIP = 16 + zlib.MAX_WBITS
+_LEVEL = 5
+_GZIP_HEADER = bytes.fromhex("1f8b08000000000000ff")  # RFC 1952: deflate, without a file name or a time
+_MARKER = b"<!--gzip-->"  # see the macro `compressible`; text from users is escaped, so it cannot contain this
 _MAX_BYTES_IN_LOOP = 64 * 1024  # larger pages are compressed in a thread, so that redirects do not wait
 
 
@@ -32,11 +37,10 @@ async def compress_page(request: Request, response: Response, *, always_fully: b
     response.headers.add_vary_header("Accept-Encoding")
     if not response.body or not accepts_gzip(request):
         return response
-    strategy = zlib.Z_DEFAULT_STRATEGY if always_fully or _is_chosen_by_reader(request) else zlib.Z_HUFFMAN_ONLY
-    if len(response.body) > _MAX_BYTES_IN_LOOP:
-        response.body = await asyncio.to_thread(_gzip, response.body, strategy)
-    else:
-        response.body = _gzip(response.body, strategy)
+    compress = _gzip_fully if always_fully or _is_chosen_by_reader(request) else _gzip_safely
+    content = bytes(response.body)
+    is_large = len(content) > _MAX_BYTES_IN_LOOP
+    response.body = await asyncio.to_thread(compress, content) if is_large else compress(content)
     response.headers.update({"Content-Encoding": "gzip", "Content-Length": str(len(response.body))})
     return response
 
@@ -46,6 +50,21 @@ def _is_chosen_by_reader(request: Request) -> bool:
     return request.headers.get("sec-fetch-site") in ("same-origin", "none")
 
 
-def _gzip(content: bytes | memoryview, strategy: int) -> bytes:
-    compressor = zlib.compressobj(_LEVEL, wbits=_GZIP, strategy=strategy)
-    return compressor.compress(content) + compressor.flush()
+def _gzip_fully(content: bytes) -> bytes:
+    return gzip.compress(content, _LEVEL, mtime=0)
+
+
+def _gzip_safely(content: bytes) -> bytes:
+    """Use references only between a pair of markers. The markers are removed."""
+    parts = content.split(_MARKER)
+    strategies = cycle((zlib.Z_HUFFMAN_ONLY, zlib.Z_DEFAULT_STRATEGY))
+    blocks = [_deflate(part, strategy, zlib.Z_SYNC_FLUSH) for part, strategy in zip(parts, strategies, strict=False)]
+    text = b"".join(parts)
+    end = _deflate(b"", zlib.Z_DEFAULT_STRATEGY, zlib.Z_FINISH) + struct.pack("<II", zlib.crc32(text), len(text))
+    return b"".join([_GZIP_HEADER, *blocks, end])
+
+
+def _deflate(part: bytes, strategy: int, flush_mode: int) -> bytes:
+    """Compress a part without references to other parts. The results can be concatenated."""
+    compressor = zlib.compressobj(_LEVEL, wbits=-zlib.MAX_WBITS, strategy=strategy)
+    return compressor.compress(part) + compressor.flush(flush_mode)

@@ -21,6 +21,7 @@ from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 MAX_QR_CODES = 1_000
 QR_CODES_ON_A_PAGE = 20  # each takes about a millisecond to compute
 _MAX_LOADED_AUTOMATICALLY = 40  # these count towards the size limit of a page
+_MAX_LENGTH_LOADED_AUTOMATICALLY = 1_300  # of all their URLs, because longer URLs have larger QR codes
 _STYLE = QrCodeStyle(size=1024)
 _STYLES = TypeAdapter(QrCodeStyle)
 _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")
@@ -70,8 +71,8 @@ async def qr_codes_page(
 ) -> Response:
     """Return a page with these links. `cursor` is passed to the next page; it is None if this is the last one.
 
-    If the query contains `all`, the browser loads the following pages and appends them. Up to 40 QR codes are
-    loaded automatically.
+    If the query contains `all`, the browser loads the following pages and appends them. It does so automatically
+    if there are only a few more.
     """
     start = page_start(request, "start")
     end = start + len(links)
@@ -86,7 +87,7 @@ async def qr_codes_page(
         total=total,
         next_url=f"{address}&{urlencode({'start': end, 'cursor': cursor})}" if has_next else "",
         loads_all="all" in request.query_params,
-        loads_automatically=total <= _MAX_LOADED_AUTOMATICALLY,
+        loads_automatically=_fit_into_one_visit(links, origin, total),
         origin=origin,
         back_url=back_url,
         address=address,
@@ -94,6 +95,12 @@ async def qr_codes_page(
         now=now,
         zone=reader_zone(request),
     )
+
+
+def _fit_into_one_visit(links: Sequence[Link], origin: str, total: int) -> bool:
+    """Whether all QR codes are small enough to load automatically. This is estimated from the first page."""
+    url_length = max((len(f"{origin}/{link.code}") for link in links), default=0)
+    return total <= _MAX_LOADED_AUTOMATICALLY and total * url_length <= _MAX_LENGTH_LOADED_AUTOMATICALLY
 
 
 async def _zip_file(links: Sequence[Link], origin: str) -> bytes:

@@ -41,6 +41,7 @@ from urlshortener.web.dashboard.labels import (
     value_name,
 )
 from urlshortener.web.dashboard.utm_parameters import parameters_of
+from urlshortener.web.dashboard.value_icons import value_icon
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
 _HEADERS = {
@@ -61,10 +62,12 @@ _TYPES = {
     "script.js": "text/javascript",
     "style.css": "text/css",
     "icon.svg": "image/svg+xml",
+    "values.svg": "image/svg+xml",
 }
 _OMITTED = {
     "script.js": rb"(?m)^ *// .*\n| // .*|^\s+",  # comments, indentation and empty lines
     "style.css": rb'/\*.*?\*/|(?<=[{};:,\n])\s+(?!["\s])|;?\s+(?=})| (?={)',  # comments and needless spaces
+    "values.svg": rb"<!--.*?-->|\n",
 }
 
 
@@ -83,7 +86,7 @@ def _compressed_files() -> dict[str, bytes]:
 
 
 def static_route() -> Route:
-    """Serves scripts, styles and the icon. Their URLs contain a hash of their content, so browsers may keep them."""
+    """Serves scripts, styles and icons. Their URLs contain a hash of their content, so browsers may keep them."""
     compressed = _compressed_files()
 
     async def static(request: Request) -> Response:
@@ -283,6 +286,7 @@ _TEMPLATES.globals |= {
     "dimension_names": DIMENSION_NAMES,
     "role_names": ROLE_NAMES,
     "country_flag": country_flag,
+    "value_icon": value_icon,
     "value_name": value_name,
 }
 _TEMPLATES.filters["author_name"] = author_name
