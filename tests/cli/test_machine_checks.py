@@ -42,7 +42,7 @@ async def test_a_missing_or_old_backup_is_reported(tmp_path: Path) -> None:
     settings = Settings.read({"DATA_DIR": str(tmp_path)})
     assert await machine_checks.check_backup(settings) == []  # there is no data yet
     (tmp_path / "links.db").touch()
-    assert _has(await machine_checks.check_backup(settings), Level.NOTE, "none recorded")
+    assert _has(await machine_checks.check_backup(settings), Level.NOTE, "no backup has been made")
     record_backup(settings, utc_now() - timedelta(days=9))
     assert _has(await machine_checks.check_backup(settings), Level.NOTE, "9 days old")
     record_backup(settings, time := utc_now() - timedelta(days=7))

@@ -70,7 +70,7 @@ def test_doctor_reports_only_a_backup_that_succeeded(system: System, tmp_path: P
     process = system.shortener_process
     (tmp_path / "existing").touch()
     assert process.ask("backup", str(tmp_path / "existing")).returncode != 0
-    assert "backup: none recorded" in process.ask("doctor").stdout
+    assert "backup: no backup has been made" in process.ask("doctor").stdout
     assert process.ask("backup", str(tmp_path / "new")).returncode == 0
     assert "backup: the last one was made" in process.ask("doctor").stdout
 

@@ -22,7 +22,7 @@ def test_the_first_link_skips_the_navigation(chromium: Browser, system: System, 
         expect(skip).to_be_in_viewport()
         page.keyboard.press("Enter")
         page.keyboard.press("Tab")
-        expect(page.get_by_label("Who uses the key?")).to_be_focused()
+        expect(page.get_by_role("link", name="API documentation")).to_be_focused()
 
 
 def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:

@@ -353,12 +353,26 @@ def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, 
     wait_until(lambda: access_count(system, code) == 1, "the click is counted", within_seconds=30)
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
+        expect(page.locator(".links li", has_text=code).locator(".trend svg")).to_be_visible()
         page.goto(f"{pages_of(system)}/ui?q={code}")
-        for part in (".name > a", ".clicks", ".trend svg", ".target", ".title"):
+        for part in (".name > a", ".clicks", ".tag", ".target", ".title"):
             expect(page.locator(f".links {part}")).to_be_in_viewport(ratio=1)
         page.get_by_text("Filter and sort").click()
         page.get_by_label("Order").select_option("Last click")
         expect(page.locator(".links .last")).to_be_visible()
+
+
+def test_many_tags_leave_room_for_the_target(chromium: Browser, system: System) -> None:
+    url = "https://example.com/offers/autumn?utm_source=newsletter"
+    code = create_link(system, url, title="Autumn sale", tags=[letter * 30 for letter in "abcd"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?q={code}")
+        page.get_by_role("button", name="Deutsch").click()  # its columns are the widest
+        expect(page.locator("html")).to_have_attribute("lang", "de")
+        for width in (700, 900, 1100, 1280):
+            page.set_viewport_size({"width": width, "height": 800})
+            assert page.locator(".links .target > span").first.evaluate("(target) => target.clientWidth") > 80, width
 
 
 def test_a_phone_shows_the_end_of_a_long_target_without_its_directory(chromium: Browser, system: System) -> None:

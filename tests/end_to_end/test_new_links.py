@@ -18,10 +18,34 @@ def test_the_tag_of_a_similar_link_follows_its_campaign(chromium: Browser, syste
         page.goto(f"{pages_of(system)}/ui/links/{code}")
         page.get_by_role("button", name="More actions").click()
         page.get_by_role("link", name="Create a similar link").click()
+        expect(page.locator(".shorten").get_by_label("Campaign source")).to_be_focused()
         page.locator(".shorten").get_by_label("Campaign name").fill("winter")
         page.keyboard.press("Enter")
         page.get_by_role("link", name="Clicks and settings").click()
         expect(page.locator("main .tag")).to_have_text(["banner", "winter"] if is_tagged else ["banner"])
+
+
+def test_a_link_is_added_to_a_tag_from_its_page(chromium: Browser, system: System) -> None:
+    create_link(system, tags=["q&a"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/tags/q%26a")
+        page.get_by_role("link", name="New link").click()
+        expect(page.get_by_label("Shorten a link")).to_be_focused()
+        shorten(page, "https://example.com/")
+        expect(page.locator(".created .tag")).to_have_text(["q&a"])
+
+
+def test_a_new_link_for_a_campaign_needs_only_its_source(chromium: Browser, system: System) -> None:
+    create_link(system, "https://example.com/?utm_source=mail&utm_campaign=launch", tags=["launch"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/tags/launch")
+        page.get_by_role("link", name="New link").click()
+        page.get_by_label("Campaign source").fill("poster")
+        page.keyboard.press("Enter")
+        expect(page.locator(".created")).to_contain_text("https://example.com/?utm_source=poster&utm_campaign=launch")
+        expect(page.locator(".created .tag")).to_have_text(["launch"])
 
 
 def test_another_spelling_of_a_campaign_source_is_pointed_out(chromium: Browser, system: System) -> None:

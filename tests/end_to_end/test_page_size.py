@@ -31,6 +31,7 @@ BROWSERS = (
 )
 PAGES = (
     "",
+    "?like=link-1&q=link",
     "/links/link-0?period=30d&why=1",
     "/links/link-0?tab=settings",
     "/links/link-0?tab=qr",

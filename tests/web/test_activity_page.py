@@ -326,7 +326,7 @@ async def test_restoring_a_target_leads_back_to_the_activity(browser: httpx.Asyn
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", url="https://evil.example/")
     url = follow(await browser.get(f"/ui/activity?name={name}"), "Review and restore https://example.com/")
-    [action] = re.findall(r'class="card settings".*? action="(\S+)"', (await browser.get(url)).text)
+    [action] = re.findall(r'class="settings".*? action="(\S+)"', (await browser.get(url)).text)
     form = await settings_form(browser, "cat", **httpx.URL(url).params)
     saved = await browser.post(html.unescape(action), data=form, follow_redirects=True)
     assert "Saved." in text_of(saved)
@@ -343,7 +343,7 @@ async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
         await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
     first = await browser.get("/ui/activity?name=ci")
     assert "Undo this change" not in first.text
-    assert text_of(first).count("key ci may have set it too.") == 20
+    assert text_of(first).count("If key ci was misused, an intruder may have set it too.") == 20
     second = await browser.get(follow(first, "Earlier changes"))
     repaired = await press(browser, second, "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/good"

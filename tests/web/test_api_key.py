@@ -102,6 +102,14 @@ async def test_every_api_operation_rejects_requests_without_the_key(app: Any) ->
             assert answer.headers["www-authenticate"] == "Bearer"
 
 
+@pytest.mark.parametrize(("key", "reason"), [("", "is missing"), ("us_unknown", "is wrong, expired or revoked")])
+async def test_the_error_says_whether_a_key_was_sent(app: Any, key: str, reason: str) -> None:
+    async with client_for(app, api_key="") as client:
+        method, path = next(iter(await api_operations(client)))
+        answer = await client.request(method, path, headers={"X-Api-Key": key})
+    assert reason in answer.json()["detail"]
+
+
 @pytest.mark.parametrize("headers", [{"Authorization": f"bearer {API_KEY}"}, {"X-Api-Key": API_KEY}])
 async def test_the_key_is_accepted_in_both_headers_for_any_host(app: Any, headers: dict[str, str]) -> None:
     async with client_for(app, api_key="") as client:

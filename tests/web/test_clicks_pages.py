@@ -68,7 +68,7 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
     renamed = await campaign.post(action, data=hidden_fields(question), follow_redirects=True)
     assert renamed.url.path == "/ui/tags/easter" and "Renamed the tag of 2 links." in text_of(renamed)
     assert figures(renamed)["Clicks by people"] == "27"
-    assert "easter 2 links 0 pets 1 link 0 Edit These totals" in text_of(await campaign.get("/ui/tags"))
+    assert "easter 2 links 0 pets 1 link 0 Edit About these numbers" in text_of(await campaign.get("/ui/tags"))
 
 
 async def test_deleting_a_tag_on_its_page_leads_to_the_remaining_tags(campaign: httpx.AsyncClient) -> None:
@@ -110,7 +110,9 @@ async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatc
 async def test_a_filtered_page_shows_no_tables_that_the_filter_does_not_apply_to(campaign: httpx.AsyncClient) -> None:
     filtered = await campaign.get("/ui/clicks?source=direct")
     assert re.findall("<caption>([^<]+)", filtered.text) == ["Most clicked links", "Referrer"]
-    unfiltered = await campaign.get(follow(filtered, "Remove the filter to see all tables."))
+    assert "The other tables are hidden" in text_of(filtered)
+    [url] = re.findall('href="([^"]*)" aria-label="Remove the filter', filtered.text)
+    unfiltered = await campaign.get(html.unescape(url))
     assert {"Most clicked links", "Referrer", "Country"} <= set(re.findall("<caption>([^<]+)", unfiltered.text))
 
 
@@ -220,7 +222,7 @@ async def test_the_explanation_derives_the_number_of_the_period(
 ) -> None:
     await stats.record([access_event("cat", number, clock.at, user_agent="curl/8.0") for number in (100, 101)])
     page = await campaign.get("/ui/links/cat?period=7d&why=1")
-    assert "9 clicks − 2 by bots = 7 by people" in text_of(page)
+    assert "in this period9 Bots− 2 Clicks by people= 7" in text_of(page)
 
 
 async def test_a_period_without_clicks_has_advice_instead_of_a_graph(campaign: httpx.AsyncClient) -> None:

@@ -1,6 +1,7 @@
 """Pages are compressed, but their size does not reveal their content to other sites."""
 
 import gzip
+import re
 
 import httpx
 import pytest
@@ -17,24 +18,26 @@ from urlshortener.events.event import AccessEvent, EventId
 from urlshortener.web.compression import compress_page
 
 SECRET = "q7Zk2LwX9vRb4TnYc5Hs8DmJ1gPf6VxA3eUo0KiNtBzQyWrE"
-MARKER = "<!--gzip-->"
+START, END = "<!--compress-->", "<!--/compress-->"
+FIREFOX = "Mozilla/5.0 (X11; Linux x86_64; rv:145.0) Gecko/20100101 Firefox/145.0"
 NOISE = 12  # bytes: the page contains a hash of its content
 
 
-async def test_the_size_of_a_page_does_not_confirm_a_guess_of_another_site(browser: httpx.AsyncClient) -> None:
+@pytest.mark.parametrize("url", ["/ui/links/cat?tab=settings&source=", "/ui?like=cat&q="])
+async def test_the_size_of_a_page_does_not_confirm_a_guess_of_another_site(
+    browser: httpx.AsyncClient, url: str
+) -> None:
     await shorten(browser, "https://example.com/", code="cat", note=SECRET)
 
     async def bytes_saved_by_right_guess(headers: dict[str, str]) -> int:
-        right, wrong = [
-            await browser.get(f"/ui/links/cat?tab=settings&source={guess}", headers=headers)
-            for guess in (SECRET, SECRET[::-1])
-        ]
+        right, wrong = [await browser.get(url + guess, headers=headers) for guess in (SECRET, SECRET[::-1])]
         return int(wrong.headers["Content-Length"]) - int(right.headers["Content-Length"])
 
     assert await bytes_saved_by_right_guess({"Sec-Fetch-Site": "same-origin"}) > NOISE
     for headers in (
         {"Sec-Fetch-Site": "cross-site"},
         {"Sec-Fetch-Site": "same-site"},
+        {"Sec-Fetch-Site": "same-origin", "HX-Request": "true"},  # an update of a page that another site has opened
         {},
     ):
         assert await bytes_saved_by_right_guess(headers) < NOISE, headers
@@ -43,13 +46,8 @@ async def test_the_size_of_a_page_does_not_confirm_a_guess_of_another_site(brows
 async def test_pages_are_compressed_only_for_clients_that_accept_it(browser: httpx.AsyncClient) -> None:
     compressed, plain = [await browser.get("/ui", headers={"Accept-Encoding": each}) for each in ("gzip", "gzip;q=0")]
     assert (compressed.headers["Content-Encoding"], plain.headers.get("Content-Encoding")) == ("gzip", None)
-    assert compressed.text == plain.text
+    assert compressed.text == plain.text.replace(START, "").replace(END, "")
     assert "Accept-Encoding" in plain.headers["Vary"]
-
-
-async def test_updates_of_a_page_are_not_compressed(browser: httpx.AsyncClient) -> None:
-    update = await browser.get("/ui/clicks", headers={"Sec-Fetch-Site": "same-origin", "HX-Request": "true"})
-    assert update.text and "Content-Encoding" not in update.headers
 
 
 async def test_a_qr_code_is_compressed_as_svg_but_not_as_png(browser: httpx.AsyncClient) -> None:
@@ -65,34 +63,34 @@ async def test_fully_compressed_parts_contain_no_text_from_the_url_or_from_visit
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str, parameter: str
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat", tags="pets")
-    event = AccessEvent(
-        EventId("epoch", 0), "cat", clock.at, "Mozilla/5.0 (X11) Firefox/145.0 guess", referer="https://guess.example/"
-    )
+    event = AccessEvent(EventId("epoch", 0), "cat", clock.at, FIREFOX, referer="https://guess.example/")
     await stats.record([AccessReader(Locations()).read(event)])
     page = await browser.get(path, params={parameter: "guess"}, headers={"Accept-Encoding": "identity"})
-    parts = page.raise_for_status().text.split(MARKER)
-    assert len(parts) > 1 and len(parts) % 2, "markers come in pairs"
-    assert not any("guess" in part for part in parts[1::2])
+    parts = re.findall(f"{START}(.*?){END}", page.raise_for_status().text, re.DOTALL)
+    assert parts and not any("guess" in part for part in parts)
     assert "guess.example" in page.text or parameter or path == "/ui/tags"
 
 
 @pytest.mark.parametrize(
     ("layout", "is_revealed"),
     [
-        ("|{secret} {guess}|", True),
+        ("[{secret} {guess}]", True),
         ("{secret} {guess}", False),
-        ("|{secret}|{guess}", False),
-        ("{guess}|{secret}|", False),
-        ("{secret}|{guess}|", False),
-        ("|{secret}||{guess}|", False),
+        ("[{secret}]{guess}", False),
+        ("{guess}[{secret}]", False),
+        ("{secret}[{guess}]", False),
+        ("[{secret}][{guess}]", False),
+        ("[{secret} {guess}", False),
+        ("{secret} {guess}]", False),
+        ("[{secret} [{guess}]", False),
     ],
 )
 async def test_references_stay_within_a_marked_part(layout: str, is_revealed: bool) -> None:
     request = Request({"type": "http", "headers": [(b"accept-encoding", b"gzip")]})
     sizes = []
     for guess in (SECRET, SECRET[::-1]):
-        page = layout.format(secret=SECRET, guess=guess)
-        response = await compress_page(request, HTMLResponse(page.replace("|", MARKER)))
-        assert gzip.decompress(response.body).decode() == page.replace("|", "")
+        page = layout.format(secret=SECRET, guess=guess).replace("[", START).replace("]", END)
+        response = await compress_page(request, HTMLResponse(page), fully=False)
+        assert re.sub("<.*?>", "", gzip.decompress(response.body).decode()) == re.sub("<.*?>", "", page)
         sizes.append(len(response.body))
     assert (sizes[0] != sizes[1]) == is_revealed

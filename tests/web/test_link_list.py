@@ -455,3 +455,8 @@ async def test_each_filter_is_shown_with_a_link_that_removes_it(
 async def test_the_tag_of_the_filter_comes_first_in_a_row(browser: httpx.AsyncClient) -> None:
     await shorten(browser, url="https://example.com/", tags="a, b, c, z")
     assert "z a b and 1 more" in text_of(await browser.get("/ui?tag=z"))
+
+
+async def test_a_tag_that_matches_the_search_comes_first_in_a_row(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", tags="a, b, c, zebra crossing")
+    assert "zebra crossing a b and 1 more" in text_of(await browser.get("/ui?q=Zebra+example"))

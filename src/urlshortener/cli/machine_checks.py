@@ -67,7 +67,8 @@ async def check_backup(settings: Settings) -> list[Finding]:
         line="0 3 * * * " + command.replace("%", r"\%"),  # cron would end the command at a percent sign
     )
     if time is None:
-        return [note(subject, Message("none recorded; backups made with other tools are not detected"), advice)]
+        description = Message("no backup has been made with `urlshortener backup` yet (other tools are not detected)")
+        return [note(subject, description, advice)]
     age = utc_now() - time
     if age > _MAX_BACKUP_AGE:
         return [note(subject, Message("the last one is %(days)s days old", days=age.days), advice)]
@@ -105,7 +106,7 @@ async def check_clock(_: Settings) -> list[Finding]:
             advice = Message(
                 "Install an NTP client, such as Debian's package systemd-timesyncd. `timedatectl` shows its state."
             )
-            description = Message("not synchronised: links may expire, and clicks be dated, at the wrong time")
+            description = Message("the system clock is not synchronised, so expiry and click times may be wrong")
             return [note(Message("clock"), description, advice)]
         case _:
             return [ok(Message("clock"), Message("synchronised"))]

@@ -219,7 +219,7 @@ def _add_documents(app: FastAPI, prefix: str = "") -> None:
 
     async def docs(request: Request) -> Response:
         _json, html = await generate_once()
-        return await compress_page(request, html_page(html), always_fully=True)
+        return await compress_page(request, html_page(html), fully=True)
 
     for path in {"", prefix}:  # first, because the route `{prefix}/{code}` also matches these paths
         app.router.routes.insert(0, Route(f"{path}/openapi.json", document, include_in_schema=False))

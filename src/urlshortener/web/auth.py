@@ -20,6 +20,13 @@ SECURITY_SCHEMES: dict[str, Any] = {
 }
 """The two ways to send the API key, as described in the OpenAPI documents."""
 
+_MISSING_KEY = "The API key is missing. Send it as Authorization: Bearer or X-Api-Key."
+_INVALID_KEY = "The API key is wrong, expired or revoked."
+_WHERE_KEYS_ARE = (
+    "Admins create keys at /ui/keys. The built-in admin key is the setting ADMIN_TOKEN, or else the content of"
+    " DATA_DIR/admin-token."
+)
+
 
 class ApiKeyAuth:
     """Authenticates requests by API key: the setting ADMIN_TOKEN, or a key from `api_keys`."""
@@ -44,8 +51,4 @@ class ApiKeyAuth:
             for key in filter(None, keys):
                 if (principal := await self._api_keys.find(key, is_read=is_read)) is not None:
                     return principal
-        raise Unauthorized(
-            "The API key is missing, wrong, expired or revoked. Send it as Authorization: Bearer or X-Api-Key. The"
-            " first key is the value of the setting ADMIN_TOKEN. If that is not set, it is in the file"
-            " DATA_DIR/admin-token."
-        )
+        raise Unauthorized(f"{_INVALID_KEY if any(keys) else _MISSING_KEY} {_WHERE_KEYS_ARE}")

@@ -39,7 +39,7 @@ from urlshortener.web.dashboard.downloads import csv_download, download_clicks
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, is_scripted, reader_zone, redirect, render, tag_url
-from urlshortener.web.dashboard.utm_parameters import has_campaign
+from urlshortener.web.dashboard.utm_parameters import find_campaign_link
 
 _DEFAULT_PERIOD = "30d"
 _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the query parameter `csv`
@@ -193,7 +193,7 @@ class GroupPages:
             group=group,
             is_renamed="renamed" in request.query_params,
             is_editing="edit" in request.query_params,
-            is_campaign=group is not None and has_campaign(links.values(), group.tag),
+            campaign_link=group and find_campaign_link(links.values(), group.tag),
             all_links=ListView(),
         )
 

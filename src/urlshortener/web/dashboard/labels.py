@@ -21,7 +21,7 @@ _ADDRESS = re.compile(r"((?:\w+://)?+[^/?#]+)(/[^?#]{4,})(/[^?#]{11}.*)")  # hos
 _MAX_LENGTH_ON_PHONE = 28  # longer addresses are shortened on phones
 _JAPANESE_PUNCTUATION = frozenset("・、。「」")
 _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
-_TAG_COLORS = 6  # see `data-color` in style.css and script.js
+_TAG_COLORS = 10  # see `data-color` in style.css and script.js
 
 ROLE_NAMES: Mapping[str, Message] = {
     Role.VIEWER: Message("Viewer"),

@@ -16,6 +16,7 @@ from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
+from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.links.validation import REUSE_FIELDS, NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
@@ -86,13 +87,14 @@ class ListPages:
         """Show a form to create a link, and the links that match the filters in the URL.
 
         The query parameter `like` has the code of a link with which to fill the form. With `rename` instead, the
-        form only asks for another name for that link.
+        form only asks for another name for that link. `new_tag` fills in a tag.
         """
         if replaced := await self._find_link(principal, request.query_params.get("rename")):
             return await self._list_page(request, principal, {"replaces": replaced.code, "code": replaced.code})
         existing = await self._find_link(principal, request.query_params.get("like"))
         if existing is None:
-            return await self._list_page(request, principal, EMPTY_FORM)
+            tag = request.query_params.get("new_tag", "")[:MAX_TAG_LENGTH]
+            return await self._list_page(request, principal, {**EMPTY_FORM, "tags": tag})
         renamed = await self._find_renamed(principal, parameter_tags(parameters_of(existing.target)))
         form = similar_link_form(existing, renamed, reader_zone(request), self._now())
         form |= {"like": existing.code, "copied_tags": ", ".join(existing.tags)}

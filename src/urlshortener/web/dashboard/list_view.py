@@ -144,6 +144,11 @@ class ListView:
         """Like `url(tag=tag)`. It is cached, because a list shows the same tags in many rows."""
         return self.url(tag=tag)
 
+    def ordered_tags(self, link: Link) -> Sequence[str]:
+        """Return the tags of a link, beginning with those that match the filter or the search. Rows show only a few."""
+        words = [word.lower() for word in search_words(self.q) if word]
+        return sorted(link.tags, key=lambda tag: (tag != self.tag, not any(word in tag for word in words)))
+
     def search_url_for(self, target: str) -> str:
         """Return the URL of a search for a target without its query, or an empty string if that is too long."""
         address = target.partition("?")[0]

@@ -21,7 +21,7 @@ from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
 MAX_QR_CODES = 1_000
 QR_CODES_ON_A_PAGE = 20  # each takes about a millisecond to compute
 _MAX_LOADED_AUTOMATICALLY = 40  # these count towards the size limit of a page
-_MAX_LENGTH_LOADED_AUTOMATICALLY = 1_300  # of all their URLs, because longer URLs have larger QR codes
+_MAX_TOTAL_URL_LENGTH = 1_300  # of the QR codes that are loaded automatically; longer URLs have larger QR codes
 _STYLE = QrCodeStyle(size=1024)
 _STYLES = TypeAdapter(QrCodeStyle)
 _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")
@@ -87,7 +87,7 @@ async def qr_codes_page(
         total=total,
         next_url=f"{address}&{urlencode({'start': end, 'cursor': cursor})}" if has_next else "",
         loads_all="all" in request.query_params,
-        loads_automatically=_fit_into_one_visit(links, origin, total),
+        loads_automatically=_can_load_automatically(links, origin, total),
         origin=origin,
         back_url=back_url,
         address=address,
@@ -97,10 +97,10 @@ async def qr_codes_page(
     )
 
 
-def _fit_into_one_visit(links: Sequence[Link], origin: str, total: int) -> bool:
-    """Whether all QR codes are small enough to load automatically. This is estimated from the first page."""
+def _can_load_automatically(links: Sequence[Link], origin: str, total: int) -> bool:
+    """Whether all QR codes stay within the size limit. This is estimated from the first page."""
     url_length = max((len(f"{origin}/{link.code}") for link in links), default=0)
-    return total <= _MAX_LOADED_AUTOMATICALLY and total * url_length <= _MAX_LENGTH_LOADED_AUTOMATICALLY
+    return total <= _MAX_LOADED_AUTOMATICALLY and total * url_length <= _MAX_TOTAL_URL_LENGTH
 
 
 async def _zip_file(links: Sequence[Link], origin: str) -> bytes:

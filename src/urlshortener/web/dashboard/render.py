@@ -26,8 +26,8 @@ from urlshortener.links.own_hosts import is_loopback
 from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
-from urlshortener.web.compression import accepts_gzip, compress_page
-from urlshortener.web.dashboard import ACTIVITY, HOME, IMPORT_RESULT, QR_CODES, TAGS, UNDO
+from urlshortener.web.compression import accepts_gzip, compress_page, is_chosen_by_reader
+from urlshortener.web.dashboard import ACTIVITY, TAGS, UNDO
 from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, YESTERDAY, calendar_periods, format_start_of_day
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
@@ -108,18 +108,13 @@ def static_route() -> Route:
 def with_compression(route: Route) -> Route:
     """Return a route that responds like this one, with compressed pages.
 
-    Automatic updates of most pages are not compressed. They appear to come from our own site, but use the URL of the
-    page, which another site may have chosen (see web/compression.py).
+    Automatic updates are not fully compressed. They appear to come from our own site, but use the URL of the page,
+    which another site may have chosen (see web/compression.py).
     """
-    # The size of the list and of its QR codes shows whether a search has results even without compression. The URL of
-    # an import's result is random, so another site cannot choose it.
-    always_fully = route.path in (HOME, QR_CODES, IMPORT_RESULT)
 
     async def endpoint(request: Request) -> Response:
-        response: Response = await route.endpoint(request)
-        if is_partial(request) and not always_fully:
-            return response
-        return await compress_page(request, response, always_fully=always_fully)
+        fully = is_chosen_by_reader(request) and not is_partial(request)
+        return await compress_page(request, await route.endpoint(request), fully=fully)
 
     return Route(route.path, endpoint, methods=route.methods)
 

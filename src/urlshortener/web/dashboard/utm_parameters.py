@@ -59,9 +59,9 @@ class Campaigns:
             self._found = [new, *(each for each in self._found if each != new)][:_MAX_CAMPAIGNS]
 
 
-def has_campaign(links: Iterable[Link], tag: str) -> bool:
-    """Whether the UTM campaign of one of the links has the same name as the tag."""
-    return any(parameters_of(link.target).get("utm_campaign", "").lower() == tag for link in links)
+def find_campaign_link(links: Iterable[Link], tag: str) -> Link | None:
+    """Return the first link whose UTM campaign has the same name as the tag."""
+    return next((link for link in links if parameters_of(link.target).get("utm_campaign", "").lower() == tag), None)
 
 
 def parameters_of(url: str) -> dict[str, str]:

@@ -369,7 +369,7 @@ document.addEventListener("click", (event) => {
 // When a section is opened, its content may be outside the viewport or behind the "Save" button.
 document.addEventListener("toggle", ({ target }) => {
   const isOpenedByUser = target.open && target.firstElementChild.matches(":focus, :hover");
-  if (isOpenedByUser && target.matches(".danger, .settings > *")) target.scrollIntoView({ block: "nearest" });
+  if (isOpenedByUser && target.matches(".danger, .settings details")) target.scrollIntoView({ block: "nearest" });
   if (isOpenedByUser && target.matches("#downloads, #share")) target.lastElementChild.scrollIntoView({ block: "nearest" });
 }, true);
 
@@ -480,7 +480,7 @@ function showTags() {
   for (const tag of shownTags()) {
     const button = Object.assign(document.createElement("button"), { type: "button", className: "tag", textContent: tag });
     button.ariaLabel = texts().removeTag.replace("{}", () => tag);
-    button.dataset.color = new TextEncoder().encode(tag).reduce((sum, byte) => sum + byte, 0) % 6; // as in labels.py
+    button.dataset.color = new TextEncoder().encode(tag).reduce((sum, byte) => sum + byte, 0) % 10; // as in labels.py
     tagField().before(button);
   }
   showRenamedTags();
