@@ -7,7 +7,7 @@ from datetime import date, timedelta
 
 import httpx
 import pytest
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Browser, Page, Response, expect
 
 from tests.analytics.geo_database import write_geo_database
 from tests.end_to_end.client import create_link, follow_links
@@ -172,6 +172,23 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         sizes = {url: bytes_of_first_visit(page, url) for url in urls}
     assert max(sizes.values()) <= MAX_BYTES, sizes
     assert all(size > 15_000 for url, size in sizes.items() if "/ui" in url), "the scripts must be included"
+
+
+def test_a_reload_does_not_compress_a_page_that_another_site_has_opened(chromium: Browser, system: System) -> None:
+    """Without the cookie for the time zone, the script reloads the page."""
+    with chromium.new_context(timezone_id="Europe/Berlin") as context:
+        page = context.new_page()
+        sign_in(page, system)
+        expect(page.locator("[name=zone]")).to_have_value("Europe/Berlin")
+        context.clear_cookies(name="timezone")
+        url = f"{pages_of(system)}/ui/account"
+        page.goto(f"data:text/html,<a href='{url}'>Open</a>")
+        responses: list[Response] = []
+        page.on("response", lambda response: responses.append(response) if response.url == url else None)
+        with page.expect_response(lambda _: len(responses) == 2):
+            page.get_by_role("link").click()
+        first, reloaded = (int(response.headers["content-length"]) for response in responses)
+    assert reloaded > 0.95 * first
 
 
 def test_more_qr_codes_are_loaded_on_request(chromium: Browser, system: System) -> None:

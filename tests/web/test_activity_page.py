@@ -333,6 +333,20 @@ async def test_restoring_a_target_leads_back_to_the_activity(browser: httpx.Asyn
     assert re.findall(r'href="(\S+)"[^>]*>Back to (\w+)', saved.text) == [(f"/ui/activity?name={name}", "Activity")]
 
 
+async def test_a_change_of_the_target_and_other_fields_is_undone_in_one_form(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat", title="Cat", tags="pets")
+    await save(browser, "cat", url="https://wrong.example/", title="Wrong", tags="wrong", enabled="")
+    await save(browser, "cat", note="added later")
+    url = follow(await browser.get("/ui/activity"), "Review and undo the whole change…")
+    assert "Save them to undo the change." in text_of(await browser.get(url))
+    await browser.post("/ui/links/cat", data=await settings_form(browser, "cat", **httpx.URL(url).params))
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.target, link.title, link.tags, link.enabled) == ("https://example.com/", "Cat", ("pets",), True)
+    assert link.note == "added later"
+
+
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
     browser: httpx.AsyncClient, links: Links
 ) -> None:
@@ -343,7 +357,7 @@ async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
         await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
     first = await browser.get("/ui/activity?name=ci")
     assert "Undo this change" not in first.text
-    assert text_of(first).count("If key ci was misused, an intruder may have set it too.") == 20
+    assert text_of(first).count("the same person or key may have set it.") == 20
     second = await browser.get(follow(first, "Earlier changes"))
     repaired = await press(browser, second, "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/good"

@@ -20,6 +20,7 @@ from urlshortener.web.compression import compress_page
 SECRET = "q7Zk2LwX9vRb4TnYc5Hs8DmJ1gPf6VxA3eUo0KiNtBzQyWrE"
 START, END = "<!--compress-->", "<!--/compress-->"
 FIREFOX = "Mozilla/5.0 (X11; Linux x86_64; rv:145.0) Gecko/20100101 Firefox/145.0"
+CLICKS_PAGES = ("/ui/clicks", "/ui/links/cat", "/ui/tags/pets")
 NOISE = 12  # bytes: the page contains a hash of its content
 
 
@@ -38,6 +39,7 @@ async def test_the_size_of_a_page_does_not_confirm_a_guess_of_another_site(
         {"Sec-Fetch-Site": "cross-site"},
         {"Sec-Fetch-Site": "same-site"},
         {"Sec-Fetch-Site": "same-origin", "HX-Request": "true"},  # an update of a page that another site has opened
+        {"Sec-Fetch-Site": "same-origin", "Cache-Control": "max-age=0"},  # a reload of such a page
         {},
     ):
         assert await bytes_saved_by_right_guess(headers) < NOISE, headers
@@ -57,18 +59,33 @@ async def test_a_qr_code_is_compressed_as_svg_but_not_as_png(browser: httpx.Asyn
     assert "content-encoding" not in (await browser.get("/ui/qr/cat.png")).raise_for_status().headers
 
 
-@pytest.mark.parametrize("path", ["/ui/clicks", "/ui/links/cat", "/ui/tags/pets", "/ui/tags"])
-@pytest.mark.parametrize("parameter", ["", *DIMENSIONS, "start", "period", "from", "why"])
-async def test_fully_compressed_parts_contain_no_text_from_the_url_or_from_visitors(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str, parameter: str
-) -> None:
+@pytest.fixture
+async def clicked_link(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
     await shorten(browser, "https://example.com/", code="cat", tags="pets")
     event = AccessEvent(EventId("epoch", 0), "cat", clock.at, FIREFOX, referer="https://guess.example/")
     await stats.record([AccessReader(Locations()).read(event)])
-    page = await browser.get(path, params={parameter: "guess"}, headers={"Accept-Encoding": "identity"})
-    parts = re.findall(f"{START}(.*?){END}", page.raise_for_status().text, re.DOTALL)
-    assert parts and not any("guess" in part for part in parts)
-    assert "guess.example" in page.text or parameter or path == "/ui/tags"
+
+
+async def split_at_markers(browser: httpx.AsyncClient, url: str) -> tuple[str, str]:
+    """Return the marked parts of a page, and the whole page."""
+    page = (await browser.get(url, headers={"Accept-Encoding": "identity"})).raise_for_status().text
+    return "".join(re.findall(f"{START}(.*?){END}", page, re.DOTALL)), page
+
+
+@pytest.mark.usefixtures("clicked_link")
+@pytest.mark.parametrize("path", CLICKS_PAGES)
+async def test_the_graph_is_marked_but_referrers_are_not(browser: httpx.AsyncClient, path: str) -> None:
+    marked, page = await split_at_markers(browser, path)
+    assert 'class="graph"' in marked and "Firefox" in marked
+    assert "guess.example" in page and "guess.example" not in marked
+
+
+@pytest.mark.usefixtures("clicked_link")
+@pytest.mark.parametrize("path", [*CLICKS_PAGES, "/ui/tags"])
+async def test_marked_parts_contain_no_free_text_from_the_url(browser: httpx.AsyncClient, path: str) -> None:
+    for parameter in (*DIMENSIONS, "start", "period", "from", "why"):
+        marked, _ = await split_at_markers(browser, f"{path}?{parameter}=guess")
+        assert "guess" not in marked, parameter
 
 
 @pytest.mark.parametrize(

@@ -49,7 +49,7 @@ async def test_the_list_shows_the_clicks_of_each_link(
     assert "Last 30 days 7 Total clicks 3 Last click today, 10:00" in page
     assert "Last 7 days 3" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
-    assert 'href="/ui/links/cat?why=1"' in (await browser.get("/ui")).text
+    assert 'href="/ui/links/cat?period=all&why=1"' in (await browser.get("/ui")).text
     assert "dog created today, 10:00 example.com/ Total clicks 0" in page
 
 
@@ -90,9 +90,9 @@ def test_a_sparkline_does_not_drop_because_today_is_incomplete() -> None:
 
 
 def test_a_sparkline_has_a_point_for_each_day() -> None:
-    assert sparkline([0, 10, 5]) == "M-1 22V19L0 19L1 1L2 10H3V22z"
-    assert sparkline([1]) == "M-1 22V15L0 15H1V22z", "few clicks stay low"
-    assert sparkline([0, 0, 0, 0, 10]) == "M-1 22V19L0 19L3 19L4 1H5V22z"
+    assert sparkline([0, 10, 5]) == "M-1 22V19l1 0l1-18l1 9H3V22z"
+    assert sparkline([1]) == "M-1 22V15l1 0H1V22z", "few clicks stay low"
+    assert sparkline([0, 0, 0, 0, 10]) == "M-1 22V19l1 0l3 0l1-18H5V22z"
 
 
 @pytest.mark.parametrize(

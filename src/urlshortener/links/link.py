@@ -1,7 +1,8 @@
 """Links, drafts of new links, and changes."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from datetime import datetime
+from typing import Any
 from uuid import UUID
 
 FORWARD_QUERY = IF_NONE, MERGE, NEVER = "if_none", "merge", "never"
@@ -155,6 +156,11 @@ class Change:
     expired_url: str | Unchanged | None = UNCHANGED
     forward_query: str | Unchanged = UNCHANGED
     forward_path: bool | Unchanged = UNCHANGED
+
+    @property
+    def values(self) -> dict[str, Any]:
+        """The new values by field name, without the unchanged fields."""
+        return {field.name: value for field in fields(self) if (value := getattr(self, field.name)) is not UNCHANGED}
 
 
 NO_CHANGE = Change()

@@ -27,7 +27,7 @@ from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
 from urlshortener.links.bulk_change import BulkChange, TagCount
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
-from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
+from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.sql_changes import lock_links, write_links
@@ -504,11 +504,7 @@ def _has_key(first: str, last: str, space: str) -> ColumnElement[bool]:
 
 def _values_of(change: Change) -> dict[str, Any]:
     """Return the new values by column. Raises InvalidUrl."""
-    values = {
-        field.name: value
-        for field in dataclasses.fields(change)
-        if (value := getattr(change, field.name)) is not UNCHANGED
-    }
+    values = change.values
     if "target" in values and not is_safe_location(values["target"]):
         raise InvalidUrl(Message("This is not a valid URL."))
     return values

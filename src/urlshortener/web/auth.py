@@ -22,7 +22,7 @@ SECURITY_SCHEMES: dict[str, Any] = {
 
 _MISSING_KEY = "The API key is missing. Send it as Authorization: Bearer or X-Api-Key."
 _INVALID_KEY = "The API key is wrong, expired or revoked."
-_WHERE_KEYS_ARE = (
+_KEY_HELP = (
     "Admins create keys at /ui/keys. The built-in admin key is the setting ADMIN_TOKEN, or else the content of"
     " DATA_DIR/admin-token."
 )
@@ -51,4 +51,4 @@ class ApiKeyAuth:
             for key in filter(None, keys):
                 if (principal := await self._api_keys.find(key, is_read=is_read)) is not None:
                     return principal
-        raise Unauthorized(f"{_INVALID_KEY if any(keys) else _MISSING_KEY} {_WHERE_KEYS_ARE}")
+        raise Unauthorized(f"{_INVALID_KEY if any(keys) else _MISSING_KEY} {_KEY_HELP}")

@@ -2,11 +2,11 @@
 
 gzip replaces repeated text with references. If a page contains a secret and text from an attacker, its size therefore
 shows whether they match (BREACH). Where another site may have chosen the URL, private pages are compressed without
-references, with Huffman coding only.
+references, with Huffman coding only, except for marked parts.
 
-A template can put a part between `<!--compress-->` and `<!--/compress-->`. References are then used within this part.
-It must not contain both a secret and free text from the URL or from a visitor, such as a filter or a referrer. Users
-cannot insert these markers, because their text is escaped.
+A template marks a part with `<!--compress-->` and `<!--/compress-->`. References are then used within this part. It
+must not contain both a secret and free text from the URL or from a visitor, such as a filter or a referrer. For the
+exceptions, see docs/decisions/0017-pages.md. Users cannot insert these markers, because their text is escaped.
 """
 
 import asyncio
@@ -40,7 +40,8 @@ async def compress_page(request: Request, response: Response, *, fully: bool) ->
     response.headers.add_vary_header("Accept-Encoding")
     if not response.body or not accepts_gzip(request):
         return response
-    compress, content = _gzip_fully if fully else _gzip_safely, bytes(response.body)
+    compress = _gzip_fully if fully else _gzip_marked_parts
+    content = bytes(response.body)
     is_large = len(content) > _MAX_BYTES_IN_LOOP
     response.body = await asyncio.to_thread(compress, content) if is_large else compress(content)
     response.headers.update({"Content-Encoding": "gzip", "Content-Length": str(len(response.body))})
@@ -48,15 +49,19 @@ async def compress_page(request: Request, response: Response, *, fully: bool) ->
 
 
 def is_chosen_by_reader(request: Request) -> bool:
-    """Whether the browser says that the request comes from one of our pages, a bookmark or the address bar."""
-    return request.headers.get("sec-fetch-site") in ("same-origin", "none")
+    """Whether the browser says that the request comes from one of our pages, a bookmark or the address bar.
+
+    This is false for a reload, because script.js may reload a page that another site has opened.
+    """
+    is_reload = "cache-control" in request.headers
+    return request.headers.get("sec-fetch-site") in ("same-origin", "none") and not is_reload
 
 
 def _gzip_fully(content: bytes) -> bytes:
     return gzip.compress(content, _LEVEL, mtime=0)
 
 
-def _gzip_safely(content: bytes) -> bytes:
+def _gzip_marked_parts(content: bytes) -> bytes:
     """Compress the marked parts fully, and the rest with Huffman coding only."""
     parts = list(_split(content))
     blocks = [_deflate(part, strategy, zlib.Z_SYNC_FLUSH) for part, strategy in parts]

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import pairwise
 
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.service import AnalyticsService
@@ -95,11 +96,13 @@ def sparkline(counts: Sequence[int]) -> str:
     """
     top = max(_MIN_TOP, *counts)
     heights = [round(_HEIGHT - (_HEIGHT - 2) * count / top - 1) for count in counts]
-    line = "".join(
-        f"L{position} {height}"
+    points = [
+        (position, height)
         for position, height in enumerate(heights)
         if heights[position - 1 : position + 2] != [height] * 3  # a horizontal line needs only its ends
-    )
+    ]
+    steps = ((x - last_x, y - last_y) for (last_x, last_y), (x, y) in pairwise([(-1, heights[0]), *points]))
+    line = "".join(f"l{dx} {dy}" for dx, dy in steps).replace(" -", "-")  # shorter than absolute positions
     return f"M-1 {_HEIGHT + 2}V{heights[0]}{line}H{len(counts)}V{_HEIGHT + 2}z"
 
 

@@ -147,15 +147,31 @@ def _has_word(text: str, word: str) -> bool:
     return bool(re.search(rf"(?<![a-z0-9]){re.escape(word)}(?![a-z0-9])", text, re.IGNORECASE))
 
 
-def settings_form(link: Link, zone: tzinfo, restored_target: str | None = None) -> dict[str, str]:
+def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:
     """The fields of the form for a link, and the same values again in hidden fields.
 
     Only fields that differ from their hidden copy are updated. So saving an outdated page does not undo later changes,
-    and a time that was not edited keeps its seconds. A `restored_target` is not split into fields, so that it is saved
-    exactly as it was.
+    and a time that was not edited keeps its seconds.
     """
-    url, parameters = (link.target, {}) if restored_target else split_parameters(link.target)
-    fields = {
+    fields = _settings_fields(link, zone, *split_parameters(link.target))
+    return _with_hidden_fields(fields, fields, zone)
+
+
+def restoring_form(link: Link, earlier: Link, zone: tzinfo) -> dict[str, str]:
+    """Like `settings_form`, but filled in with earlier values.
+
+    The target is not split into fields, so that it is saved exactly as it was.
+    """
+    shown = _settings_fields(link, zone, link.target, {})
+    return _with_hidden_fields(_settings_fields(earlier, zone, earlier.target, {}), shown, zone)
+
+
+def _with_hidden_fields(fields: Mapping[str, str], shown: Mapping[str, str], zone: tzinfo) -> dict[str, str]:
+    return {**fields, **{f"shown_{name}": value for name, value in shown.items()}, "zone": str(zone)}
+
+
+def _settings_fields(link: Link, zone: tzinfo, url: str, parameters: Mapping[str, str]) -> dict[str, str]:
+    return {
         "url": url,
         **{name: parameters.get(name, "") for name in PARAMETERS},
         "title": " ".join((link.title or "").splitlines()),
@@ -168,8 +184,6 @@ def settings_form(link: Link, zone: tzinfo, restored_target: str | None = None) 
         "forward_query": link.forward_query,
         "forward_path": "on" if link.forward_path else "",
     }
-    shown = {f"shown_{name}": value for name, value in fields.items()}
-    return {**fields, **shown, "url": restored_target or url, "zone": str(zone)}
 
 
 def read_changes(form: Mapping[str, str], link: Link) -> Change:

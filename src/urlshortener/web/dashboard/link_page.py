@@ -14,6 +14,7 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import NO_CHANGE, Change, Link
+from urlshortener.links.reversal import plan_reversal
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
@@ -29,6 +30,7 @@ from urlshortener.web.dashboard.link_form import (
     FORWARD_QUERY_LABELS,
     error_messages,
     read_changes,
+    restoring_form,
     settings_form,
     with_typed_tag,
 )
@@ -76,6 +78,7 @@ class LinkPages:
         """Show the tab in the query parameter `tab`, or send the clicks as a CSV file.
 
         If the query parameter `restore` has the version of a change, the settings contain the target before it.
+        With `undo`, the other fields of this change have their earlier values too.
         With the parameter `activity`, the settings link back to the activity of that person or key, or to all activity.
         """
         link = await self._links.get(principal, request.path_params["code"])
@@ -83,9 +86,7 @@ class LinkPages:
         if tab == "clicks":
             return await self._show_clicks(request, principal, link)
         if tab == "settings":
-            restored = await self._target_before(principal, link, request.query_params.get("restore", ""))
-            form = settings_form(link, reader_zone(request), restored)
-            return await self._show_settings(request, principal, link, form)
+            return await self._show_settings(request, principal, link, await self._form(request, principal, link))
         history = await self._links.history(principal, link.code, _MAX_CHANGES)
         if tab == "qr":
             values = {"qr_style": read_style(request), "is_unreadable": "unreadable" in request.query_params}
@@ -131,10 +132,15 @@ class LinkPages:
             )
         return response
 
-    async def _target_before(self, principal: Principal, link: Link, version: str) -> str | None:
-        """Return the target that the change with this version replaced, if there is one."""
-        change = await find_change(self._links, principal, link.code, version)
-        return change.fields["target"][0] if change and "target" in change.fields else None
+    async def _form(self, request: Request, principal: Principal, link: Link) -> Mapping[str, str]:
+        """Return the fields of the settings. For `restore` and `undo` in the query, see `show`."""
+        zone, query = reader_zone(request), request.query_params
+        change = await find_change(self._links, principal, link.code, query.get("restore", ""))
+        if change is None or "target" not in change.fields:
+            return settings_form(link, zone)
+        other_fields = plan_reversal(change, link, None, self._now()).change if "undo" in query else NO_CHANGE
+        earlier = replace(link, **other_fields.values, target=change.fields["target"][0])
+        return restoring_form(link, earlier, zone)
 
     async def _show_clicks(self, request: Request, principal: Principal, link: Link) -> Response:
         zone, view = reader_zone(request), self._view(request, link)
@@ -169,6 +175,7 @@ class LinkPages:
             "errors": error_messages(error, fields),
             "form_url": _settings_url(self._view(request, link), request),
             "activity_name": request.query_params.get("activity"),
+            "is_undo": "undo" in request.query_params,
             "is_saved": "saved" in request.query_params,
             "parameters": PARAMETERS,
             "has_campaign": any(form.get(name) or form.get(f"shown_{name}") for name in PARAMETERS),

@@ -373,10 +373,10 @@ document.addEventListener("toggle", ({ target }) => {
   if (isOpenedByUser && target.matches("#downloads, #share")) target.lastElementChild.scrollIntoView({ block: "nearest" });
 }, true);
 
-// Typing replaces the name of a tag.
-const selectTagName = () => document.querySelector("#new-name:focus")?.select();
-document.addEventListener("focusin", selectTagName);
-selectTagName();
+// Typing replaces the name of a tag, and the campaign source that was copied from another link.
+const selectOldText = () => document.querySelector(":is(#new-name, #utm_source[autofocus]):focus")?.select();
+document.addEventListener("focusin", selectOldText);
+selectOldText();
 
 const SCREEN_READER_DELAY_MS = 250; // time for a screen reader to notice a new page
 const currentPeriod = () => [...document.querySelectorAll(".periods > [aria-current]")].find((each) => each.checkVisibility());
