@@ -106,7 +106,7 @@ async def check_clock(_: Settings) -> list[Finding]:
             advice = Message(
                 "Install an NTP client, such as Debian's package systemd-timesyncd. `timedatectl` shows its state."
             )
-            description = Message("the system clock is not synchronised, so expiry and click times may be wrong")
+            description = Message("the system clock is not synchronised, so expiry and click times may be incorrect")
             return [note(Message("clock"), description, advice)]
         case _:
             return [ok(Message("clock"), Message("synchronised"))]
