@@ -79,17 +79,21 @@ def killed(role: str) -> Fault:
 
 
 def killed_and_restarted_at_once(role: str) -> Fault:
-    """Kill a server with SIGKILL, and restart it before Sentinel can promote a replica."""
+    """Kill a server with SIGKILL, and restart it without a delay. Sentinel may or may not promote a replica."""
 
     def inject(cluster: Cluster, rng: random.Random) -> str:
         member = ROLES[role](cluster, rng)
-        usual, member.restart_seconds = member.restart_seconds, 0.0
-        member.kill()
-        wait_for(lambda: member.is_running, f"{member} has restarted", 5, every_seconds=0.02)
-        member.restart_seconds = usual
+        _kill_and_restart(member)
         return str(member)
 
     return Fault(role, "killed, restarted at once", inject)
+
+
+def _kill_and_restart(member: Member) -> None:
+    usual, member.restart_seconds = member.restart_seconds, 0.0
+    member.kill()
+    wait_for(lambda: member.is_running, f"{member} has restarted", 5, every_seconds=0.02)
+    member.restart_seconds = usual
 
 
 def frozen(role: str, seconds: float) -> Fault:
@@ -270,18 +274,31 @@ def _analytics_killed(cluster: Cluster, rng: random.Random) -> str:
     return "all analytics"
 
 
+@contextlib.contextmanager
+def _without_redis_failover(cluster: Cluster) -> Iterator[None]:
+    setting = "down-after-milliseconds"
+    usual = cluster.sentinels[0].ask("MASTER")[setting]
+    for sentinel in cluster.sentinels:
+        sentinel.ask("SET", setting, str(int(RECOVERY_SECONDS * 1000)))
+    try:
+        yield
+    finally:
+        for sentinel in cluster.sentinels:
+            sentinel.ask("SET", setting, str(usual))
+
+
 def _redis_loses_its_last_second(cluster: Cluster, rng: random.Random) -> str:
     """Stop writing the append-only file of the Redis master for a second, then kill and restart the master.
 
-    The last second is lost on the replicas too, because they copy the data of the restarted master.
+    The last second is lost on the replicas too, because they copy the data of the restarted master. Failover is
+    disabled until then. Otherwise, after a slow restart, Sentinel would promote a replica that has lost nothing.
     """
     master = cluster.redis_master()
-    master.ask("CONFIG", "SET", "appendonly", "no")
-    time.sleep(1)
-    usual, master.restart_seconds = master.restart_seconds, 0.0
-    master.kill()
-    wait_for(lambda: master.is_running, f"{master} has restarted", 5, every_seconds=0.02)
-    master.restart_seconds = usual
+    with _without_redis_failover(cluster):
+        master.ask("CONFIG", "SET", "appendonly", "no")
+        time.sleep(1)
+        _kill_and_restart(master)
+        wait_for(lambda: master.replication_role == "master 2", f"{master} has both replicas again", RECOVERY_SECONDS)
     return str(master)
 
 

@@ -373,10 +373,10 @@ class Sentinel(Member):
     def _command(self) -> Sequence[str]:
         return ["redis-sentinel", str(self._settings)]
 
-    def ask(self, command: str) -> Any:
+    def ask(self, command: str, *arguments: str) -> Any:
         """Run a SENTINEL command for the monitored master."""
         with redis.Redis(self.address, 26379, socket_timeout=2, decode_responses=True) as client:
-            return client.execute_command("SENTINEL", command, MASTER_NAME)
+            return client.execute_command("SENTINEL", command, MASTER_NAME, *arguments)
 
     @property
     def is_complete(self) -> bool:
