@@ -457,7 +457,8 @@ async def test_quarter_hours_of_the_previous_version_can_be_read(store: RedisAna
 
 
 async def test_a_closed_day_keeps_only_the_number_of_its_visitors(store: RedisAnalytics, client: RedisClient) -> None:
-    first = NOW - 30 * DAY
+    now = datetime.now(UTC)  # Redis uses its own clock, and midnight may have passed since NOW
+    first = now - 30 * DAY
     for day in range(31):
         await store.record([event(3 * day + n, when=first + day * DAY, visitor=f"v{n}") for n in range(3)])
     stats = await store.get("cat")
@@ -472,13 +473,14 @@ async def test_a_closed_day_keeps_only_the_number_of_its_visitors(store: RedisAn
 async def test_clean_up_deletes_the_visitors_of_links_that_are_no_longer_followed(
     store: RedisAnalytics, client: RedisClient
 ) -> None:
+    now = datetime.now(UTC)  # Redis uses its own clock, and midnight may have passed since NOW
     codes = {"today": 0, "open": 8, "over": 9, "long over": 100}
     for number, (code, days) in enumerate(codes.items()):
-        await store.record([event(number, code=code, when=NOW - days * DAY, visitor="ann")])
-    await store.clean_up(NOW)
+        await store.record([event(number, code=code, when=now - days * DAY, visitor="ann")])
+    await store.clean_up(now)
     records = await client.read(*(("GET", f"us:r:{code}") for code in codes))
     assert [bool(_listed_visitors(record)) for record in records] == [True, True, False, False]
-    await store.record([event(9, code="over", when=NOW - 9 * DAY, visitor="bob")])
+    await store.record([event(9, code="over", when=now - 9 * DAY, visitor="bob")])
     assert [of_code.visitors for of_code in (await store.top(10, 0)).items] == [1, 1, 1, 1]
 
 
