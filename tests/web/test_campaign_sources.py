@@ -66,6 +66,17 @@ async def test_the_table_says_if_it_has_only_the_most_clicked_links(
 
 
 @pytest.mark.parametrize("path", ["/ui/clicks", "/ui/tags/sale"])
+@pytest.mark.parametrize("count", [MAX_RANKED_LINKS, MAX_RANKED_LINKS + 1])
+async def test_a_filtered_ranking_mentions_its_limit_only_if_clicks_are_missing(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str, count: int
+) -> None:
+    await create_clicked_links(browser, stats, clock, {f"n={n}": 1 for n in range(count)})
+    page = text_of(await browser.get(path, params={"source": "direct"}))
+    assert "Most clicked links" in page
+    assert ("The filter is applied only to" in page) == (count > MAX_RANKED_LINKS)
+
+
+@pytest.mark.parametrize("path", ["/ui/clicks", "/ui/tags/sale"])
 async def test_the_download_has_more_links_than_the_table(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
 ) -> None:

@@ -146,7 +146,7 @@ class ListView:
 
     def ordered_tags(self, link: Link) -> Sequence[str]:
         """Return the tags of a link, beginning with those that match the filter or the search. Rows show only a few."""
-        words = [word.lower() for word in search_words(self.q) if word]
+        words = _lower_case_words(self.q)
         return sorted(link.tags, key=lambda tag: (tag != self.tag, not any(word in tag for word in words)))
 
     def search_url_for(self, target: str) -> str:
@@ -170,6 +170,11 @@ def common_tags(links: Iterable[Link]) -> Sequence[str]:
     """Return the most frequent tags of these links, sorted by name. The script loads others when they are needed."""
     counts = Counter(tag for link in links for tag in link.tags)
     return sorted(tag for tag, _ in counts.most_common(_MAX_COMMON_TAGS))
+
+
+@lru_cache(8)  # each row of a list needs them
+def _lower_case_words(text: str) -> Sequence[str]:
+    return tuple(word.lower() for word in search_words(text) if word)
 
 
 def _search_text(text: str, origin: str) -> str:
