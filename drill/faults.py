@@ -276,12 +276,14 @@ def _analytics_killed(cluster: Cluster, rng: random.Random) -> str:
 
 @contextlib.contextmanager
 def _without_redis_failover(cluster: Cluster) -> Iterator[None]:
+    """Keep the Sentinels from replacing the master, until the context has ended and they all reach it again."""
     setting = "down-after-milliseconds"
     usual = cluster.sentinels[0].ask("MASTER")[setting]
     for sentinel in cluster.sentinels:
         sentinel.ask("SET", setting, str(int(RECOVERY_SECONDS * 1000)))
     try:
         yield
+        wait_for(lambda: all(each.reaches_master for each in cluster.sentinels), "Sentinel reaches the master", 60)
     finally:
         for sentinel in cluster.sentinels:
             sentinel.ask("SET", setting, str(usual))
@@ -291,7 +293,7 @@ def _redis_loses_its_last_second(cluster: Cluster, rng: random.Random) -> str:
     """Stop writing the append-only file of the Redis master for a second, then kill and restart the master.
 
     The last second is lost on the replicas too, because they copy the data of the restarted master. Failover is
-    disabled until then. Otherwise, after a slow restart, Sentinel would promote a replica that has lost nothing.
+    disabled until they have done so. After a slow restart, Sentinel would otherwise promote a replica with all data.
     """
     master = cluster.redis_master()
     with _without_redis_failover(cluster):

@@ -379,6 +379,14 @@ class Sentinel(Member):
             return client.execute_command("SENTINEL", command, MASTER_NAME, *arguments)
 
     @property
+    def reaches_master(self) -> bool:
+        """Whether it is connected to the master, and the master has answered its last ping."""
+        with contextlib.suppress(redis.RedisError):
+            state = self.ask("MASTER")
+            return bool(state["flags"] == "master" and int(state["last-ping-sent"]) == 0)
+        return False
+
+    @property
     def is_complete(self) -> bool:
         """Whether it knows both replicas and both other Sentinels."""
         with contextlib.suppress(redis.RedisError):

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import redis
+
 from drill import faults
 from drill.checkers import Violation
 from drill.cluster import Cluster
@@ -172,7 +174,7 @@ class Drill:
             if result.found and not step.control:
                 self._save_logs(step)
             return result
-        except (AssertionError, OSError, ExceptionGroup) as error:
+        except (AssertionError, OSError, redis.RedisError, ExceptionGroup) as error:
             self._save_logs(step)
             self._stack.close()
             self._cluster = None
