@@ -119,7 +119,7 @@ def test_the_keyboard_shortcuts_are_listed_and_can_be_switched_off(chromium: Bro
 
 
 def test_a_shortcut_presses_a_button_that_is_folded(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         open_list(page, system, 2).first.get_by_role("checkbox").check()
         expect(page.get_by_role("button", name="Print QR codes")).to_be_hidden()
         page.keyboard.press("p")

@@ -79,6 +79,18 @@ def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, 
         expect(field).to_have_value(TARGET)
 
 
+def test_the_form_for_undoing_a_change_can_be_left_without_a_question(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://old.example/", title="Old", tags=["old"])
+    change = {"url": TARGET, "title": "New", "tags": ["new"], "enabled": False, "forward_query": "never"}
+    with new_page(chromium) as page:
+        assert page.request.patch(f"{system.shortener}/api/v1/urls/{code}", data=change, headers=WITH_KEY).ok
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings&restore=2&undo=1&activity=")
+        expect(page.get_by_label("Title")).to_have_value("Old")
+        page.get_by_role("link", name="Back to Activity").click()  # Playwright would dismiss a question
+        expect(page.get_by_role("heading", level=1, name="Activity")).to_be_visible()
+
+
 def test_phones_show_less_common_periods_on_request(chromium: Browser, system: System) -> None:
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)

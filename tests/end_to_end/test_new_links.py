@@ -43,7 +43,10 @@ def test_a_new_link_for_a_campaign_needs_only_its_source(chromium: Browser, syst
         page.goto(f"{pages_of(system)}/ui/tags/launch")
         page.get_by_role("link", name="New link").click()
         expect(page.get_by_label("Campaign source")).to_be_focused()
-        page.keyboard.type("poster")
+        page.keyboard.type("post")
+        page.get_by_label("Campaign medium").focus()
+        page.get_by_label("Campaign source").focus()  # what was typed is not replaced
+        page.keyboard.type("er")
         page.keyboard.press("Enter")
         expect(page.locator(".created")).to_contain_text("https://example.com/?utm_source=poster&utm_campaign=launch")
         expect(page.locator(".created .tag")).to_have_text(["launch"])

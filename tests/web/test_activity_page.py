@@ -25,6 +25,7 @@ from urlshortener.web.dashboard import activity
 
 INTRUDER = Principal("key ci", Role.EDITOR)
 NO_HOSTS = OwnHosts((), ())
+GOOD_END = "https://good.example/end"
 
 
 async def press(browser: httpx.AsyncClient, page: httpx.Response, label: str) -> httpx.Response:
@@ -200,7 +201,7 @@ async def test_a_hijacked_link_that_an_admin_has_deleted_can_be_restored_with_it
 async def test_a_link_that_a_key_has_created_can_be_disabled(browser: httpx.AsyncClient, links: Links) -> None:
     await links.service.create(INTRUDER, NewLink("https://evil.example/", "cat"), NO_HOSTS)
     page = await press(browser, await browser.get("/ui/activity?name=ci"), "Disable cat")
-    assert "created cat Target: evil.example/ disabled" in text_of(page) and "Disable cat" not in page.text
+    assert "created cat evil.example/ now disabled" in text_of(page) and "Disable cat" not in page.text
     assert await found(browser, state="disabled") == ["cat"]
 
 
@@ -347,6 +348,43 @@ async def test_a_change_of_the_target_and_other_fields_is_undone_in_one_form(
     assert link.note == "added later"
 
 
+@pytest.mark.parametrize("title", ["Cat", "Wrong"])
+@pytest.mark.parametrize("changes_it_again", [False, True])
+async def test_undoing_a_whole_change_also_restores_the_target_after_expiry(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, title: str, changes_it_again: bool
+) -> None:
+    good = NewLink("https://good.example/", "cat", clock.at + timedelta(days=9), title="Cat", expired_url=GOOD_END)
+    await links.service.create(INTRUDER, good, NO_HOSTS)
+    change = Change("https://evil.example/", title=title, expired_url="https://evil.example/end")
+    await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
+    if changes_it_again:
+        await links.service.update(INTRUDER, "cat", Change(expired_url="https://evil.example/2"), NO_HOSTS)
+    page = await browser.get("/ui/activity")
+    assert "except for its target" not in page.text, "that would also keep the target after expiry"
+    query = httpx.URL(follow(page, "Review and undo the whole change…")).params
+    await browser.post("/ui/links/cat", data=await settings_form(browser, "cat", **query))
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.target, link.title, link.expired_url) == ("https://good.example/", "Cat", GOOD_END)
+
+
+async def test_the_form_for_undoing_a_whole_change_shows_an_expiry_date_that_has_passed(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    end = clock.at + timedelta(hours=1)
+    await links.service.create(INTRUDER, NewLink("https://good.example/", "cat", end), NO_HOSTS)
+    await links.service.update(INTRUDER, "cat", Change("https://evil.example/", expires_at=None), NO_HOSTS)
+    clock.advance(hours=2)
+    query = httpx.URL(follow(await browser.get("/ui/activity"), "Review and undo the whole change…")).params
+    form = await settings_form(browser, "cat", **query)
+    assert (form["expires_at"], form["expires_at_time"]) == (f"{end:%F}", f"{end:%H:%M}")
+
+
+async def test_the_row_of_a_creation_marks_the_target_only_if_it_has_changed(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", note="added later")
+    assert "admin created cat example.com/ Disable" in text_of(await browser.get("/ui/activity"))
+
+
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
     browser: httpx.AsyncClient, links: Links
 ) -> None:
@@ -357,7 +395,7 @@ async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
         await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
     first = await browser.get("/ui/activity?name=ci")
     assert "Undo this change" not in first.text
-    assert text_of(first).count("the same person or key may have set it.") == 20
+    assert text_of(first).count("the author of this change may have set it too.") == 20
     second = await browser.get(follow(first, "Earlier changes"))
     repaired = await press(browser, second, "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/good"

@@ -66,7 +66,7 @@ async def clicked_link(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock
     await stats.record([AccessReader(Locations()).read(event)])
 
 
-async def split_at_markers(browser: httpx.AsyncClient, url: str) -> tuple[str, str]:
+async def marked_parts_and_page(browser: httpx.AsyncClient, url: str) -> tuple[str, str]:
     """Return the marked parts of a page, and the whole page."""
     page = (await browser.get(url, headers={"Accept-Encoding": "identity"})).raise_for_status().text
     return "".join(re.findall(f"{START}(.*?){END}", page, re.DOTALL)), page
@@ -75,7 +75,7 @@ async def split_at_markers(browser: httpx.AsyncClient, url: str) -> tuple[str, s
 @pytest.mark.usefixtures("clicked_link")
 @pytest.mark.parametrize("path", CLICKS_PAGES)
 async def test_the_graph_is_marked_but_referrers_are_not(browser: httpx.AsyncClient, path: str) -> None:
-    marked, page = await split_at_markers(browser, path)
+    marked, page = await marked_parts_and_page(browser, path)
     assert 'class="graph"' in marked and "Firefox" in marked
     assert "guess.example" in page and "guess.example" not in marked
 
@@ -84,7 +84,7 @@ async def test_the_graph_is_marked_but_referrers_are_not(browser: httpx.AsyncCli
 @pytest.mark.parametrize("path", [*CLICKS_PAGES, "/ui/tags"])
 async def test_marked_parts_contain_no_free_text_from_the_url(browser: httpx.AsyncClient, path: str) -> None:
     for parameter in (*DIMENSIONS, "start", "period", "from", "why"):
-        marked, _ = await split_at_markers(browser, f"{path}?{parameter}=guess")
+        marked, _ = await marked_parts_and_page(browser, f"{path}?{parameter}=guess")
         assert "guess" not in marked, parameter
 
 

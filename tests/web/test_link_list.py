@@ -217,6 +217,11 @@ async def test_an_export_is_named_after_its_filter(browser: httpx.AsyncClient) -
     assert response.headers["Content-Disposition"] == "attachment; filename*=UTF-8''links_fr%C3%BChling.csv"
 
 
+async def test_a_search_with_results_offers_to_search_deleted_links(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    assert follow(await browser.get("/ui?q=cat"), "Search deleted links") == "/ui?q=cat&state=deleted"
+
+
 async def test_an_empty_list_says_what_to_do_next(browser: httpx.AsyncClient) -> None:
     assert "Paste a long URL above" in text_of(await browser.get("/ui"))
     assert "No links have been deleted." in text_of(await browser.get("/ui?state=deleted"))

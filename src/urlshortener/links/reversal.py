@@ -38,13 +38,23 @@ def plan_reversal(change: LinkChange, link: Link, history: LinkHistory | None, n
     Fields that somebody else changed later are left unchanged. `history` has the latest changes of the link.
     Without it, no URL is restored.
     """
-    old = {name: _old_value(change, name, link) for name in _FIELDS.intersection(change.fields)}
-    different = {name: value for name, value in old.items() if value != getattr(link, name)}
-    values = {name: value for name, value in different.items() if _is_in_effect(change, name, link, history)}
+    values = values_to_restore(change, link, history)
     manual = {name for name in URL_FIELDS if name in values and not _is_old_url_trusted(change, name, history)}
     manual |= find_invalid_fields(values, link, now)
     possible = {name: value for name, value in values.items() if name not in manual}
-    return Reversal(Change(**possible), frozenset(manual), is_undone=not different)
+    return Reversal(Change(**possible), frozenset(manual), is_undone=not _different_values(change, link))
+
+
+def values_to_restore(change: LinkChange, link: Link, history: LinkHistory | None) -> dict[str, Any]:
+    """Return the values that would undo a change, by field. They may be unsafe or invalid."""
+    different = _different_values(change, link)
+    return {name: value for name, value in different.items() if _is_in_effect(change, name, link, history)}
+
+
+def _different_values(change: LinkChange, link: Link) -> dict[str, Any]:
+    """Return the values from before a change that differ from the current ones."""
+    old = {name: _old_value(change, name, link) for name in _FIELDS.intersection(change.fields)}
+    return {name: value for name, value in old.items() if value != getattr(link, name)}
 
 
 def find_earlier_urls(link: Link, history: LinkHistory, author: str) -> dict[str, Any] | None:

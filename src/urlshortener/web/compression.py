@@ -51,7 +51,8 @@ async def compress_page(request: Request, response: Response, *, fully: bool) ->
 def is_chosen_by_reader(request: Request) -> bool:
     """Whether the browser says that the request comes from one of our pages, a bookmark or the address bar.
 
-    This is false for a reload, because script.js may reload a page that another site has opened.
+    This is false for a reload, because script.js may reload a page that another site has opened. Browsers send the
+    same header with some other requests, such as a form without scripts. These pages are just less compressed.
     """
     is_reload = "cache-control" in request.headers
     return request.headers.get("sec-fetch-site") in ("same-origin", "none") and not is_reload

@@ -57,8 +57,8 @@ class KeyPages:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
             consequence = Message(
-                "Programs that use this key will stop working. "
-                "Its links keep working, and you can undo its changes next."
+                "Programs that use this key will stop working, and it cannot be enabled again. "
+                "Its links keep working. Afterwards, you can review what it has changed."
             )
             fields = {"revoke": key_id, **return_fields(form)}
             return await ask_to_confirm(KEYS, fields, question, consequence, Message("Revoke"), cancel_url=back_url)

@@ -162,12 +162,12 @@ def restoring_form(link: Link, earlier: Link, zone: tzinfo) -> dict[str, str]:
 
     The target is not split into fields, so that it is saved exactly as it was.
     """
-    shown = _settings_fields(link, zone, link.target, {})
-    return _with_hidden_fields(_settings_fields(earlier, zone, earlier.target, {}), shown, zone)
+    saved = _settings_fields(link, zone, link.target, {})
+    return _with_hidden_fields(_settings_fields(earlier, zone, earlier.target, {}), saved, zone)
 
 
-def _with_hidden_fields(fields: Mapping[str, str], shown: Mapping[str, str], zone: tzinfo) -> dict[str, str]:
-    return {**fields, **{f"shown_{name}": value for name, value in shown.items()}, "zone": str(zone)}
+def _with_hidden_fields(fields: Mapping[str, str], saved: Mapping[str, str], zone: tzinfo) -> dict[str, str]:
+    return {**fields, **{f"shown_{name}": value for name, value in saved.items()}, "zone": str(zone)}
 
 
 def _settings_fields(link: Link, zone: tzinfo, url: str, parameters: Mapping[str, str]) -> dict[str, str]:

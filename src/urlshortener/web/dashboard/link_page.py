@@ -14,7 +14,7 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import NO_CHANGE, Change, Link
-from urlshortener.links.reversal import plan_reversal
+from urlshortener.links.reversal import values_to_restore
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
@@ -138,8 +138,10 @@ class LinkPages:
         change = await find_change(self._links, principal, link.code, query.get("restore", ""))
         if change is None or "target" not in change.fields:
             return settings_form(link, zone)
-        other_fields = plan_reversal(change, link, None, self._now()).change if "undo" in query else NO_CHANGE
-        earlier = replace(link, **other_fields.values, target=change.fields["target"][0])
+        earlier = replace(link, target=change.fields["target"][0])
+        if "undo" in query:
+            history = await self._links.history(principal, link.code, _MAX_CHANGES)
+            earlier = replace(earlier, **values_to_restore(change, link, history))
         return restoring_form(link, earlier, zone)
 
     async def _show_clicks(self, request: Request, principal: Principal, link: Link) -> Response:

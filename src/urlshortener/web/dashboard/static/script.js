@@ -218,8 +218,10 @@ document.addEventListener("htmx:configRequest", ({ detail }) => {
 // A hidden field contains the saved or initial value of each field, unless that value is empty. See link_form.py.
 const savedField = (field) => field.form.elements[`shown_${field.name}`];
 const textOf = (field) => (field.type === "checkbox" && !field.checked ? "" : field.value);
+const hasDefault = (field) => field.selectedOptions?.[0].defaultSelected
+  ?? (field.type === "checkbox" ? field.checked === field.defaultChecked : field.value === field.defaultValue);
 // A value that the server suggested, such as an old target, counts as input only after it is edited.
-const isSuggested = (field) => "suggested" in field.dataset && field.value === field.defaultValue;
+const isSuggested = (field) => "suggested" in field.form.dataset && hasDefault(field);
 
 function editedFields(form) {
   const fields = [...document.querySelectorAll(`${form} [name]:not(button, [type=hidden], [hidden] *)`)];
@@ -373,8 +375,11 @@ document.addEventListener("toggle", ({ target }) => {
   if (isOpenedByUser && target.matches("#downloads, #share")) target.lastElementChild.scrollIntoView({ block: "nearest" });
 }, true);
 
-// Typing replaces the name of a tag, and the campaign source that was copied from another link.
-const selectOldText = () => document.querySelector(":is(#new-name, #utm_source[autofocus]):focus")?.select();
+// Typing replaces the name of a tag, and the campaign source that was copied from another link, until they are edited.
+function selectOldText() {
+  const field = document.querySelector(":is(#new-name, #utm_source[autofocus]):focus");
+  if (field && hasDefault(field)) field.select();
+}
 document.addEventListener("focusin", selectOldText);
 selectOldText();
 
@@ -469,7 +474,7 @@ function prepareTagField() {
   const field = tagField();
   if (field?.name !== "tags") return;
   // With autocomplete, Back would restore an earlier value that the buttons do not show.
-  field.after(Object.assign(document.createElement("input"), { name: "tags", hidden: true, autocomplete: "off", value: field.value }));
+  field.after(Object.assign(document.createElement("input"), { name: "tags", hidden: true, autocomplete: "off", defaultValue: field.value }));
   Object.assign(field, { name: "typed_tag", value: "", placeholder: texts().addTag });
   showTags();
   lookUpRenamedTags();
