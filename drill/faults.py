@@ -411,7 +411,9 @@ def _dies_before_it_responds(cluster: Cluster, rng: random.Random) -> str:
     """Kill a shortener repeatedly, each time after it has written an access to its spool and before it responds."""
     shortener = rng.choice(cluster.shorteners)
     cluster.change_services([shortener], ("drill.disabled_safeguards", "crash_before_response"))
+    first_pids = shortener.pids
     time.sleep(6)
+    wait_for(lambda: shortener.pids != first_pids, f"{shortener} has crashed", 60)
     cluster.change_services([shortener])
     return str(shortener)
 
