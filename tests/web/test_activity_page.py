@@ -367,6 +367,17 @@ async def test_undoing_a_whole_change_also_restores_the_target_after_expiry(
     assert (link.target, link.title, link.expired_url) == ("https://good.example/", "Cat", GOOD_END)
 
 
+async def test_undoing_a_whole_change_keeps_the_seconds_of_a_restored_date(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    end = (clock.at + timedelta(days=1)).replace(hour=23, minute=59, second=59, microsecond=0)
+    await links.service.create(INTRUDER, NewLink("https://good.example/", "cat", end), NO_HOSTS)
+    await links.service.update(INTRUDER, "cat", Change("https://evil.example/", expires_at=None), NO_HOSTS)
+    query = httpx.URL(follow(await browser.get("/ui/activity"), "Review and undo the whole change…")).params
+    await browser.post("/ui/links/cat", data=await settings_form(browser, "cat", **query))
+    assert (await links.service.get(ADMIN, "cat")).expires_at == end
+
+
 async def test_the_form_for_undoing_a_whole_change_shows_an_expiry_date_that_has_passed(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:

@@ -150,8 +150,7 @@ def _has_word(text: str, word: str) -> bool:
 def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:
     """The fields of the form for a link, and the same values again in hidden fields.
 
-    Only fields that differ from their hidden copy are updated. So saving an outdated page does not undo later changes,
-    and a time that was not edited keeps its seconds.
+    Only fields that differ from their hidden copy are updated. So saving an outdated page does not undo later changes.
     """
     fields = _settings_fields(link, zone, *split_parameters(link.target))
     return _with_hidden_fields(fields, fields, zone)
@@ -261,7 +260,7 @@ def _time_fields(name: str, at: datetime | None, zone: tzinfo) -> dict[str, str]
         return {name: "", f"{name}_time": ""}
     local = at.astimezone(zone)
     if local.time() != time():
-        return {name: local.date().isoformat(), f"{name}_time": f"{local:%H:%M}"}
+        return {name: local.date().isoformat(), f"{name}_time": f"{local:%H:%M:%S}".removesuffix(":00")}
     day = local.date() - timedelta(days=1) if name == "expires_at" else local.date()
     return {name: day.isoformat(), f"{name}_time": ""}
 
