@@ -400,22 +400,31 @@ def test_a_search_highlights_its_words_and_can_be_removed(chromium: Browser, sys
         assert page.evaluate(highlighted) == []
 
 
-def test_a_phone_shows_the_title_and_the_source_instead_of_the_target(chromium: Browser, system: System) -> None:
-    create_link(system, url="https://example.com/untitled", tags=["two lines"])
-    create_link(system, url="https://example.com/titled?utm_source=flyer", title="Open day", tags=["two lines"])
+def test_a_phone_shows_the_title_beside_the_code_and_the_target_below(chromium: Browser, system: System) -> None:
+    create_link(system, "https://example.com/day?utm_source=flyer", code="day", title="Open day", tags=["two lines"])
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?tag=two+lines")
-        for text in ("example.com/untitled", "Open day", "flyer"):
-            expect(page.get_by_text(text, exact=True)).to_be_visible()
-        target = page.get_by_text("example.com/titled", exact=True)
-        expect(target).to_be_hidden()
-        page.get_by_role("button", name="More actions").first.click()
-        expect(page.get_by_text("https://example.com/titled?utm_source=flyer")).to_be_visible()
+        for text in ("Open day", "example.com/day", "flyer"):
+            expect(page.get_by_text(text, exact=True)).to_be_in_viewport(ratio=1)
+        code, title, target = (
+            page.locator(f".links {part}").bounding_box() for part in ("a >> nth=0", ".title", ".target")
+        )
+        assert code and title and target
+        assert title["y"] < code["y"] + code["height"] <= target["y"]
+        page.get_by_role("button", name="More actions").click()
         page.get_by_role("button", name="Disable", exact=True).click()
         expect(page.locator(".links .tag:visible")).to_have_text(["two lines"])  # only changed links show their tags
-        page.get_by_role("searchbox").fill("titled")
-        expect(target).to_be_visible()
+
+
+def test_export_is_disabled_while_a_search_has_no_results(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("searchbox").fill("no link contains this")
+        expect(page.get_by_role("button", name="Export")).to_be_disabled()
+        page.get_by_role("searchbox").fill(code)
+        expect(page.get_by_role("link", name="Export", exact=True)).to_have_attribute("href", re.compile(f"q={code}"))
 
 
 def test_tag_fields_also_suggest_tags_that_are_not_on_the_page(chromium: Browser, system: System) -> None:

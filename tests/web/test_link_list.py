@@ -49,7 +49,8 @@ async def test_the_list_shows_the_clicks_of_each_link(
     assert "Last 30 days 7 Total clicks 3 Last click today, 10:00" in page
     assert "Last 7 days 3" in text_of(await browser.get("/ui?period=7d"))
     assert 'href="/ui/links/cat?period=7d"' in (await browser.get("/ui?period=7d")).text
-    assert 'href="/ui/links/cat?period=all&why=1"' in (await browser.get("/ui")).text
+    assert 'href="/ui/links/cat?period=all"' in (await browser.get("/ui")).text
+    assert 'href="/ui/links/dog?period=all&why=1"' in (await browser.get("/ui")).text, "zero needs an explanation"
     assert "dog created today, 10:00 example.com/ Total clicks 0" in page
 
 

@@ -689,7 +689,6 @@ document.addEventListener("click", ({ target }) => {
   menu.elements.code.value = codeOf(row);
   // With `position-try-fallbacks`, WebKit ignores how far the page is scrolled.
   menu.classList.toggle("above", target.getBoundingClientRect().top > innerHeight / 2);
-  menu.querySelector("p").textContent = row.querySelector(".target").title;
   menu.querySelector("[value=disable]").hidden = isDisabled;
   menu.querySelector("[value=enable]").hidden = !isDisabled;
   for (const link of menu.querySelectorAll("a")) link.href = link.dataset.href.replace("{}", encodeURIComponent(codeOf(row)));
