@@ -21,6 +21,9 @@ from tests.local_servers.rabbitmq import Rabbitmq
 from tests.local_servers.redis import Redis, RedisSentinel
 from tests.local_servers.server import ServerMissing
 
+# Failed assertions in the shared modules of these packages show their values too.
+pytest.register_assert_rewrite("tests.analytics", "tests.end_to_end", "tests.events", "tests.web")
+
 
 def pytest_configure() -> None:
     """Collect garbage as rarely as the services do."""

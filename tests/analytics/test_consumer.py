@@ -11,6 +11,7 @@ from typing import cast
 import pytest
 
 from tests.analytics.accesses import READER
+from tests.analytics.jobs import until
 from urlshortener.analytics import consumer as analytics_consumer
 from urlshortener.analytics.access_record import Access
 from urlshortener.analytics.consumer import AccessConsumer
@@ -176,12 +177,6 @@ async def sqlite_repository(folder: Path) -> AsyncIterator[SqliteAnalytics]:
         yield repository
     finally:
         await repository.close()
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(5):
-        while not condition():
-            await asyncio.sleep(0)
 
 
 async def let_tasks_run(iterations: int = 200) -> None:

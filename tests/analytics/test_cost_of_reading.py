@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 import pytest
 
-from tests.analytics.test_repository import DAY, NOON, RETENTION, TODAY, event
+from tests.analytics.accesses import DAY, NOON, RETENTION, TODAY, event
 from tests.local_servers.redis import Redis
 from urlshortener.analytics.access_record import Access
 from urlshortener.analytics.redis.connection import RedisClient, RedisServer

@@ -1,7 +1,7 @@
 """Day records move to the links database when a day is closed. Later, they are merged into months and deleted."""
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
@@ -9,15 +9,15 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.analytics.accesses import access
-from tests.analytics.test_repository import CHROME
+from tests.analytics.accesses import CHROME, access
+from tests.analytics.stored_clicks import find
 from tests.links.stores import migrated_database
 from tests.local_servers.redis import Redis
 from tests.local_servers.waiting import wait_until
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive, Retention
-from urlshortener.analytics.day_record import DayClicks, DayRecord
+from urlshortener.analytics.day_record import DayClicks
 from urlshortener.analytics.maintenance import archive_days, archive_days_regularly
 from urlshortener.analytics.redis.connection import RedisClient, RedisServer
 from urlshortener.analytics.redis.repository import RedisAnalytics
@@ -34,10 +34,6 @@ async def archive(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterat
 
 
 RETENTION = Retention(quarter_hours=timedelta(days=400), days=timedelta(days=60), months=timedelta(days=800))
-
-
-async def find(archive: DayArchive, code: str, first: int, last: int) -> Sequence[tuple[int, DayRecord]]:
-    return (await archive.find([code], first, last)).get(code, [])
 
 
 def day(year: int, month: int, of_month: int) -> int:

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.analytics.test_repository import DAY, NOON, event, stats  # noqa: F401 (the fixture)
+from tests.analytics.accesses import DAY, NOON, event
 from tests.local_servers.redis import Redis
 from urlshortener.analytics.access_record import Access
 from urlshortener.analytics.gaps import EpochProgress, EpochUpdate
@@ -24,7 +24,7 @@ HOUR = timedelta(hours=1)
 
 
 async def record(
-    stats: AnalyticsRepository,  # noqa: F811
+    stats: AnalyticsRepository,
     numbers: Sequence[int],
     highest_seq: int | None = None,
     *,
@@ -38,26 +38,26 @@ async def record(
     await stats.record(batch, [progress])
 
 
-async def missing(stats: AnalyticsRepository, older_than: timedelta = NOW) -> list[tuple[str, int, int]]:  # noqa: F811
+async def missing(stats: AnalyticsRepository, older_than: timedelta = NOW) -> list[tuple[str, int, int]]:
     """Return the gaps: epoch, hours after NOON, and number of missing events."""
     gaps: Sequence[Gap] = await stats.find_gaps(older_than)
     assert all(gap.host == "pod-1" for gap in gaps)
     return sorted((gap.epoch, (gap.hour - NOON) // HOUR, gap.missing) for gap in gaps)
 
 
-async def epochs(stats: AnalyticsRepository) -> dict[str, EpochProgress]:  # noqa: F811
+async def epochs(stats: AnalyticsRepository) -> dict[str, EpochProgress]:
     if isinstance(stats, RedisAnalytics):
         return (await stats._epochs())[0]
     return await stats._read(read_epochs)  # type: ignore[attr-defined, no-any-return]
 
 
-async def test_consecutive_events_have_no_gap(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_consecutive_events_have_no_gap(stats: AnalyticsRepository) -> None:
     await record(stats, range(100))
     await record(stats, range(50, 200))
     assert await missing(stats) == []
 
 
-async def test_skipped_events_are_a_gap_until_they_are_counted(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_skipped_events_are_a_gap_until_they_are_counted(stats: AnalyticsRepository) -> None:
     await record(stats, range(10))
     await record(stats, range(20, 30))
     assert await missing(stats) == [("epoch", 0, 10)]
@@ -65,13 +65,13 @@ async def test_skipped_events_are_a_gap_until_they_are_counted(stats: AnalyticsR
     assert await missing(stats) == []
 
 
-async def test_recent_events_are_not_missing_yet(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_recent_events_are_not_missing_yet(stats: AnalyticsRepository) -> None:
     await record(stats, range(10), highest_seq=99)
     assert await missing(stats, timedelta(seconds=60)) == []
     assert await missing(stats) == [("epoch", 0, 90)]
 
 
-async def test_a_gap_has_the_hour_of_the_next_event(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_a_gap_has_the_hour_of_the_next_event(stats: AnalyticsRepository) -> None:
     await record(stats, range(10), hour=0)
     await record(stats, range(15, 20), hour=1)
     await record(stats, range(30, 40), hour=3)
@@ -79,7 +79,7 @@ async def test_a_gap_has_the_hour_of_the_next_event(stats: AnalyticsRepository) 
     assert await missing(stats) == [("epoch", 1, 5), ("epoch", 3, 15)]
 
 
-async def test_the_progress_of_a_complete_epoch_is_deleted(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_the_progress_of_a_complete_epoch_is_deleted(stats: AnalyticsRepository) -> None:
     await record(stats, range(10), highest_seq=19, epoch="incomplete")
     await record(stats, [], highest_seq=19, is_last=True, epoch="incomplete")
     await record(stats, range(10), is_last=True, epoch="complete")
@@ -95,14 +95,14 @@ async def test_the_progress_of_a_complete_epoch_is_deleted(stats: AnalyticsRepos
     assert (await epochs(stats), await missing(stats)) == ({}, [])
 
 
-async def test_a_redelivery_after_the_end_of_an_epoch_is_not_a_gap(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_a_redelivery_after_the_end_of_an_epoch_is_not_a_gap(stats: AnalyticsRepository) -> None:
     await record(stats, range(10), is_last=True)
     await stats.clean_up(NOON + DAY)
     await record(stats, range(5), highest_seq=7)
     assert await missing(stats) == []
 
 
-async def test_the_numbers_of_complete_hours_are_not_checked_again(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_the_numbers_of_complete_hours_are_not_checked_again(stats: AnalyticsRepository) -> None:
     for hour in range(20):
         await record(stats, range(10 * hour, 10 * hour + 10), hour=hour)
         await stats.clean_up(NOON + DAY)
@@ -113,7 +113,7 @@ async def test_the_numbers_of_complete_hours_are_not_checked_again(stats: Analyt
     assert await missing(stats) == [("epoch", 20, 5)]
 
 
-async def test_single_missing_events_are_found_at_all_block_boundaries(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_single_missing_events_are_found_at_all_block_boundaries(stats: AnalyticsRepository) -> None:
     lost = {0, 4095, 4096, 65_535, 65_536, 70_000, 139_999}
     numbers = [number for number in range(140_000) if number not in lost]
     for first in range(0, len(numbers), 10_000):
@@ -123,17 +123,17 @@ async def test_single_missing_events_are_found_at_all_block_boundaries(stats: An
     assert await missing(stats) == [("epoch", 0, 1)]
 
 
-async def test_there_are_no_gaps_if_the_publisher_does_not_send_its_highest_number(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_there_are_no_gaps_if_the_publisher_does_not_send_its_highest_number(stats: AnalyticsRepository) -> None:
     await stats.record([event(7), event(99, epoch="two"), event("foreign")])
     assert await missing(stats) == []
 
 
-async def test_the_largest_sequence_number_can_be_checked(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_the_largest_sequence_number_can_be_checked(stats: AnalyticsRepository) -> None:
     await record(stats, range(10), highest_seq=2**48 - 1)
     assert await missing(stats) == [("epoch", 0, 2**48 - 10)]
 
 
-async def test_gaps_are_immediately_visible_to_other_processes(stats: AnalyticsRepository) -> None:  # noqa: F811
+async def test_gaps_are_immediately_visible_to_other_processes(stats: AnalyticsRepository) -> None:
     await record(stats, range(10), highest_seq=19)
     if isinstance(stats, RedisAnalytics):
         other = RedisAnalytics(RedisClient(stats._client.address), retention=DAY)
@@ -153,7 +153,7 @@ EXAMPLE = count()
     random=st.randoms(use_true_random=False),
 )
 async def test_exactly_the_numbers_that_were_not_recorded_are_missing(
-    stats: AnalyticsRepository,  # noqa: F811
+    stats: AnalyticsRepository,
     batches: list[list[int]],
     hours: list[int],
     random: Random,

@@ -2,31 +2,26 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Collection, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from itertools import count
 from pathlib import Path
 from typing import Any
 
 import pytest
-import sqlalchemy as sa
-from sqlalchemy.ext.asyncio import AsyncConnection
 
 from tests.analytics.accesses import access
-from tests.analytics.test_maintenance import running, until
+from tests.analytics.jobs import running, until
+from tests.analytics.stored_clicks import NOW, saved, totals
 from tests.links.stores import draft, migrated_database
 from urlshortener.analytics import maintenance
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.database.base import Database
-from urlshortener.database.schema import link_clicks as table
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links.sql_repository import SqlLinkRepository
 
-NOW = datetime(2026, 11, 23, 10, 0, 0, 123456, tzinfo=UTC)
 SECOND = timedelta(seconds=1)
-
-Rows = dict[str, tuple[int, datetime]]
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])
@@ -39,17 +34,6 @@ async def database(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncItera
 @pytest.fixture
 def link_clicks(database: Database) -> LinkClicks:
     return LinkClicks(database)
-
-
-def totals(code: str, clicks: int, last: datetime = NOW) -> LinkStats:
-    return LinkStats(code, clicks, bots=0, visitors=0, last_accessed_at=last)
-
-
-async def saved(database: Database) -> Rows:
-    async def work(connection: AsyncConnection) -> Rows:
-        return {code: (clicks, last) for code, clicks, last, _ in await connection.execute(sa.select(table))}
-
-    return await database.read(work)
 
 
 # ---- saving

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.analytics.test_link_clicks import NOW, totals
-from tests.analytics.test_maintenance import running, until
+from tests.analytics.jobs import running, until
+from tests.analytics.stored_clicks import NOW, totals
 from tests.links.stores import draft, migrated_database
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.analytics import link_spaces

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.analytics.test_repository import NOON, RETENTION, event
+from tests.analytics.accesses import NOON, RETENTION, event
 from tests.local_servers.redis import Redis
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS

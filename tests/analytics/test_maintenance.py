@@ -1,13 +1,12 @@
 """The background jobs that delete expired data and report missing events."""
 
-import asyncio
-import contextlib
-from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any, cast
+from typing import cast
 
 import pytest
 
+from tests.analytics.jobs import running, until
 from urlshortener.analytics import maintenance
 from urlshortener.analytics.repository import AnalyticsRepository, Gap
 from urlshortener.errors import StoreUnavailable
@@ -40,23 +39,6 @@ class FakeRepository:
 @pytest.fixture
 def repository() -> FakeRepository:
     return FakeRepository()
-
-
-@contextlib.asynccontextmanager
-async def running(job: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
-    task = asyncio.create_task(job)
-    try:
-        yield
-    finally:
-        task.cancel()
-        await asyncio.wait([task])
-        assert task.cancelled()
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(5):
-        while not condition():
-            await asyncio.sleep(0)
 
 
 async def test_clean_up_continues_after_an_outage(repository: FakeRepository, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,9 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.analytics.accesses import access
-from tests.analytics.test_day_archive import find
-from tests.analytics.test_link_clicks import saved, totals
-from tests.analytics.test_maintenance import running
+from tests.analytics.jobs import running
+from tests.analytics.stored_clicks import find, saved, totals
 from tests.links.stores import draft, migrated_database
 from urlshortener.analytics import maintenance
 from urlshortener.analytics.day_archive import DayArchive, Retention

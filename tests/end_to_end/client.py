@@ -1,6 +1,8 @@
 """Functions that create links, follow them and read their counts over HTTP."""
 
 import asyncio
+import contextlib
+import socket
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
@@ -11,6 +13,7 @@ import httpx
 
 from bench.harness.http_client import request_all
 from tests.end_to_end.systems import WITH_KEY, System
+from tests.local_servers.waiting import wait_until
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -60,3 +63,21 @@ def in_eight_threads(work: Callable[[Item], Result], items: Iterable[Item]) -> l
     """Call a function for each item. Results are in the order of the items."""
     with ThreadPoolExecutor(8) as threads:
         return list(threads.map(work, items))
+
+
+def status_or_error(url: str) -> int | str:
+    try:
+        return httpx.get(url, timeout=2).status_code
+    except httpx.HTTPError as error:
+        return type(error).__name__
+
+
+def open_idle_connections(stack: contextlib.ExitStack, url: str) -> None:
+    """Open 400 connections, and wait until the server has accepted them. Until then, it may drop other new ones.
+
+    The time limit is shorter than the 5 s after which the server would close them anyway.
+    """
+    host, port = url.removeprefix("http://").split(":")
+    for _ in range(400):
+        stack.enter_context(socket.create_connection((host, int(port)), 5))
+    wait_until(lambda: status_or_error(f"{url}/health") == 200, "all connections are accepted", within_seconds=2)

@@ -6,17 +6,9 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
 from playwright.sync_api import Browser, Dialog, Page, expect
 
+from tests.end_to_end.browser import LOOKS, click, clicks_by_people, new_page, open_menu, pages_of, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
-from tests.end_to_end.test_dashboard import (
-    LOOKS,
-    click,
-    clicks_by_people,
-    new_page,
-    open_menu,
-    pages_of,
-    sign_in,
-)
 
 
 def open_clicks(page: Page, system: System, path: str, clicks: int) -> None:

@@ -6,86 +6,32 @@ import re
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 from urllib.parse import urlsplit
 
 import httpx
 import pytest
-from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
-from playwright.sync_api import Browser, Locator, Page, Request, Route, expect
+from playwright.sync_api import Browser, Page, Route, expect
 
+from tests.end_to_end.browser import (
+    LOOKS,
+    TARGET,
+    USER_AGENT,
+    check_accessibility,
+    click,
+    clicks_by_people,
+    message_about,
+    new_page,
+    open_menu,
+    pages_of,
+    shorten,
+    sign_in,
+)
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import API_KEY, System
 from tests.local_servers.ports import free_port
-from tests.web.test_qr_codes import read_png
-
-TARGET = "https://example.com/a/long/page?with=parameters"
-# The default contains HeadlessChrome, which counts as a bot.
-USER_AGENT = "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Safari/537.36"
-LOOKS: dict[str, dict[str, Any]] = {
-    "wide": {"viewport": {"width": 1200, "height": 800}},
-    "narrow and dark": {"viewport": {"width": 360, "height": 740}, "color_scheme": "dark"},
-}
-
-_HARMLESS_MESSAGES = (
-    "Autofocus processing was blocked",  # htmx has focused a field of a new page before the browser did
-    # A newer request has cancelled a slow one. A failed request also logs htmx:sendError or htmx:timeout.
-    "htmx:afterRequest",
-    "htmx:sendAbort",
-)
-
-
-@contextmanager
-def new_page(browser: Browser, *, has_errors: bool = False, **options: Any) -> Iterator[Page]:
-    """Open a page. Afterwards, check that it sent requests only to this host, and that the browser logged no errors.
-
-    `has_errors` disables the check for errors.
-    """
-    context = browser.new_context(user_agent=USER_AGENT, **options)
-    page = context.new_page()
-    complaints: list[str] = []
-    hosts: set[str | None] = set()
-
-    def note_host(request: Request) -> None:
-        hosts.add(urlsplit(request.url).hostname)
-
-    page.on("console", lambda message: complaints.append(message.text))
-    page.on("pageerror", lambda error: complaints.append(str(error)))
-    page.on("request", note_host)
-    yield page
-    context.close()
-    assert has_errors or not [text for text in complaints if not text.startswith(_HARMLESS_MESSAGES)]
-    assert hosts == {"127.0.0.1"}
-
-
-def pages_of(system: System) -> str:
-    """Return the URL of the service that serves the dashboard."""
-    return system.shortener if system.shortener_process is system.analytics_process else system.analytics
-
-
-def sign_in(page: Page, system: System) -> None:
-    """Sign in with the API key, and open the dashboard."""
-    url = pages_of(system)
-    answer = page.request.post(f"{url}/ui/sign-in", form={"key": API_KEY}, headers={"Origin": url}, max_redirects=0)
-    assert answer.status == 303, answer.text()
-    page.goto(f"{url}/ui")
-    expect(page.get_by_label("Shorten a link")).to_be_focused()
-
-
-def message_about(page: Page, action: str, links: int = 1) -> Locator:
-    """Find the message that names the links of an action, such as `Disabled /cat, /dog.`"""
-    names = ", ".join([r"/[\w-]+"] * links)
-    return page.get_by_text(re.compile(rf"{action} {names}\."))
-
-
-def open_menu(page: Page, name: str) -> Locator:
-    """Open a menu in the navigation, and return the navigation."""
-    navigation = page.get_by_role("navigation", name="Pages")
-    navigation.get_by_role("button", name=name).click()
-    return navigation
+from tests.web.qr_reader import read_png
 
 
 def sign_in_with_link(page: Page, system: System) -> None:
@@ -101,30 +47,6 @@ def invite(system: System, email: str, *options: str) -> str:
     printed = system.analytics_process.ask("invite", email, *options)
     assert printed.returncode == 0, printed.stderr
     return urlsplit(printed.stdout.strip()).path
-
-
-def shorten(page: Page, url: str = TARGET) -> str:
-    """Create a link, and return its code."""
-    expect(page.get_by_label("Shorten a link")).to_be_visible()  # the page may still be loading after a sign-in
-    page.wait_for_load_state()
-    new = page.get_by_label("New link").get_by_role("link")
-    previous = new.all_inner_texts()
-    page.get_by_label("Shorten a link").fill(url)
-    page.keyboard.press("Enter")
-    if previous:
-        expect(new.first).not_to_have_text(previous[0])
-    return new.first.inner_text().rpartition("/")[2]
-
-
-def clicks_by_people(page: Page) -> Locator:
-    """The largest number on the page of a link."""
-    return page.locator(".figures .main dd")
-
-
-def click(system: System, code: str) -> None:
-    """Follow a short link, as a visitor with a browser."""
-    with_agent = ["curl", "--silent", "--output", os.devnull, "--user-agent", USER_AGENT]
-    subprocess.run([*with_agent, f"{system.shortener}/{code}"], check=True, timeout=10)
 
 
 def test_a_user_creates_a_link_and_sees_its_clicks(chromium: Browser, system: System) -> None:
@@ -232,7 +154,7 @@ def test_a_file_is_dropped_and_its_unknown_column_is_used(chromium: Browser, sys
         page.get_by_label("Copy the cells").dispatch_event("drop", {"dataTransfer": page.evaluate_handle(with_file)})
         page.get_by_role("button", name="Check").click()
         page.get_by_label("Store").select_option(label="Title")
-        _check(page)
+        check_accessibility(page)
         expect(page.get_by_role("progressbar")).to_be_hidden()
         page.get_by_role("button", name="Create 1 link").click()
         expect(page.get_by_role("listitem")).to_contain_text("Bonn")
@@ -275,7 +197,7 @@ def test_the_technical_details_open_when_a_problem_begins_and_stay_as_the_reader
         assert not is_open_after_updates()
         for has_problem in (True, False, True):
             assert is_open_after_updates(), has_problem
-        _check(page)
+        check_accessibility(page)
         page.get_by_text("Technical details").press("Enter")
         assert not is_open_after_updates()
         expect(page.get_by_text("Technical details")).to_be_focused()
@@ -422,7 +344,7 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         page.keyboard.press("Enter")
         expect(page.get_by_role("heading", name="Activity of key Stolen")).to_be_visible()
         page.get_by_text("Undo", exact=True).first.click()
-        _check(page)
+        check_accessibility(page)
         page.get_by_role("link", name="Undo these and all their later").click()
         for since, text in (
             ("2999-01-01T00:00", "There is nothing to undo"),
@@ -430,10 +352,10 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         ):
             page.get_by_label("Undo their changes since").fill(since)
             expect(page.get_by_text(text).first).to_be_visible()
-        _check(page)
+        check_accessibility(page)
         page.get_by_role("button", name="Undo their changes since Jan 1, 2020").click()
         expect(page.get_by_text("Undid the changes to 120 links.")).to_be_visible(timeout=30_000)
-        _check(page)
+        check_accessibility(page)
     with httpx.Client(base_url=system.shortener, headers={"X-Api-Key": API_KEY}) as client:
         assert {client.get(f"/api/v1/urls/{code}").status_code for code in codes} == {200}
 
@@ -501,7 +423,7 @@ def test_an_invited_admin_invites_a_colleague(chromium: Browser, system: System)
         open_menu(other, "ben@example.org").get_by_role("link", name="Password and sessions").click()
         other.get_by_label("Current password").fill("battery staple")
         other.get_by_label("New password").fill("a better password")
-        _check(other)
+        check_accessibility(other)
         other.keyboard.press("Enter")
         expect(other.get_by_text("Your password has been changed")).to_be_visible()
 
@@ -519,7 +441,7 @@ def test_an_invited_admin_invites_a_colleague(chromium: Browser, system: System)
         page.get_by_role("button", name="More actions: ben@example.org").click()
         page.get_by_role("button", name="Remove ben@example.org").click()
         expect(page.get_by_role("heading", name="Remove ben@example.org?")).to_be_visible()
-        _check(page)
+        check_accessibility(page)
         page.get_by_role("button", name="Remove").click()
         expect(page.get_by_text("The person has been removed.")).to_be_visible()
         expect(page.get_by_text("ben@example.org")).to_have_count(0)
@@ -535,17 +457,17 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
         pytest.skip("already tested with both services in one process")
     with new_page(chromium, **LOOKS[look]) as page:
         page.goto(f"{pages_of(system)}/ui/sign-in")
-        _check(page)
+        check_accessibility(page)
         sign_in(page, system)
-        _check(page)
+        check_accessibility(page)
         page.get_by_text("Title, tags, expiry").click()
         page.get_by_label("Tags").fill("a tag, " + "a-long-tag-" * 5)
         code = shorten(page)
         click(system, code)
-        _check(page)
+        check_accessibility(page)
         for query in ("q=nothing-has-this", "q=no", "tag=a+tag&sort=clicks"):
             page.goto(f"{pages_of(system)}/ui?{query}")
-            _check(page)
+            check_accessibility(page)
         view = "period=30d&why=1&browser=Chrome"
         invite(system, "a-long-name-of-a-person@subdomain.example.org")
         people_pages = (
@@ -567,10 +489,10 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
             page.goto(pages_of(system) + path)
             for summary in page.locator(".settings summary").all():
                 summary.click()
-            _check(page)
+            check_accessibility(page)
         page.goto(f"{system.analytics}/docs")  # the same elements as on the larger page of the shortener
         page.locator("summary").first.click()
-        _check(page)
+        check_accessibility(page)
 
 
 @pytest.mark.parametrize("system", ["all in one"], indirect=True)
@@ -580,13 +502,7 @@ def test_error_pages_and_previews_are_accessible(chromium: Browser, system: Syst
         sign_in(page, system)
         for path in (f"/{shorten(page)}+", "/unknown", "/ui/links/unknown"):
             page.goto(system.shortener + path)
-            _check(page)
-
-
-def _check(page: Page) -> None:
-    found = Axe().run(page)
-    assert found.violations_count == 0, found.generate_report()
-    assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{page.url} is too wide"
+            check_accessibility(page)
 
 
 def test_a_new_user_sees_the_first_click_within_a_minute(chromium: Browser, tmp_path: Path) -> None:

@@ -5,10 +5,9 @@ import re
 import pytest
 from playwright.sync_api import Browser, expect
 
+from tests.end_to_end.browser import LOOKS, check_accessibility, message_about, new_page, open_list, pages_of, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
-from tests.end_to_end.test_dashboard import LOOKS, _check, message_about, new_page, pages_of, sign_in
-from tests.end_to_end.test_link_list import open_list
 
 
 @pytest.mark.parametrize("has_scripts", [True, False])
@@ -105,7 +104,7 @@ def test_the_keyboard_shortcuts_are_listed_and_can_be_switched_off(chromium: Bro
         page.get_by_label("Shorten a link").clear()
         page.keyboard.press("?")
         expect(page.get_by_role("dialog", name="Keyboard shortcuts")).to_be_visible()
-        _check(page)
+        check_accessibility(page)
         page.get_by_label("Use these shortcuts").uncheck()
         page.keyboard.press("Escape")
         page.get_by_label("Shorten a link").blur()

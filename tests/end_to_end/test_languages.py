@@ -3,8 +3,8 @@
 import pytest
 from playwright.sync_api import Browser, expect
 
+from tests.end_to_end.browser import LOOKS, new_page, pages_of, shorten, sign_in
 from tests.end_to_end.systems import System
-from tests.end_to_end.test_dashboard import LOOKS, new_page, pages_of, shorten, sign_in
 
 
 @pytest.mark.parametrize("system", ["all in one"], indirect=True)

@@ -3,25 +3,23 @@
 import csv
 import re
 from collections.abc import Callable
-from typing import Any
 
 import pytest
-from playwright.sync_api import Browser, Locator, Page, expect
+from playwright.sync_api import Browser, Locator, expect
 
+from tests.end_to_end.browser import (
+    LOOKS,
+    TARGET,
+    check_accessibility,
+    message_about,
+    new_page,
+    open_list,
+    pages_of,
+    sign_in,
+)
 from tests.end_to_end.client import access_count, create_link, follow_links
 from tests.end_to_end.systems import WITH_KEY, System
-from tests.end_to_end.test_dashboard import LOOKS, TARGET, _check, message_about, new_page, pages_of, shorten, sign_in
 from tests.local_servers.waiting import wait_until
-
-
-def open_list(page: Page, system: System, links: int) -> Any:
-    """Create some links and open the list. Return the rows of the list."""
-    sign_in(page, system)
-    for _ in range(links):
-        shorten(page)
-    page.goto(f"{pages_of(system)}/ui")
-    expect(page.get_by_label("Shorten a link")).to_be_focused()  # autofocus may come after the load event
-    return page.get_by_label("Links", exact=True).get_by_role("listitem")
 
 
 def test_a_search_works_as_soon_as_the_page_appears(chromium: Browser, system: System) -> None:
@@ -43,7 +41,7 @@ def test_a_long_url_in_the_filter_fits_on_a_phone(chromium: Browser, system: Sys
         sign_in(page, system)
         for name in ("target", "q"):
             page.goto(f"{pages_of(system)}/ui?{name}=https://example.com/{'z' * 100}")
-            _check(page)
+            check_accessibility(page)
 
 
 def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browser, system: System) -> None:
@@ -70,7 +68,7 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         page.get_by_role("link", name="Show deleted links").click()
         page.get_by_label("Select all links on this page").check()
         all_matching.check()
-        _check(page)
+        check_accessibility(page)
         page.get_by_role("button", name="Restore the selected links").click()
         page.get_by_role("button", name="Restore 30 links").click()
         expect(page.get_by_text("Restored 30 links.")).to_be_visible()
@@ -183,7 +181,7 @@ def test_the_list_is_filtered_when_a_date_is_chosen(chromium: Browser, system: S
     with new_page(chromium) as page:
         rows = open_list(page, system, 1)
         page.get_by_text("Filter and sort").click()
-        _check(page)
+        check_accessibility(page)
         page.get_by_label("Created on or before").fill("2020-01-01")
         expect(rows).to_have_count(0)
 
@@ -210,7 +208,7 @@ def test_a_deleted_link_is_erased(chromium: Browser, system: System) -> None:
         page.goto(f"{pages_of(system)}/ui?state=deleted")
         rows.first.get_by_role("checkbox").check()
         page.get_by_text("Erase permanently").click()
-        _check(page)
+        check_accessibility(page)
         page.get_by_role("button", name="Erase the selected links").click()
         expect(page.get_by_text("Erased 1 link permanently.")).to_be_visible()
 
@@ -228,12 +226,12 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
         page.get_by_text("More actions").click()
         page.get_by_label("Shorten a link").fill("h")
         page.get_by_text("Campaign (UTM)").click()
-        _check(page)
+        check_accessibility(page)
         page.get_by_role("button", name="Delete", exact=True).click()
         expect(page.get_by_role("button", name="Undo")).to_be_visible()
         for query in ("state=deleted", "state=scheduled", "state=deleted&q=nothing"):
             page.goto(f"{pages_of(system)}/ui?{query}")
-            _check(page)
+            check_accessibility(page)
 
 
 @pytest.mark.parametrize("look", LOOKS)
@@ -317,7 +315,7 @@ def test_the_menu_of_a_row_changes_only_its_link(chromium: Browser, system: Syst
         sign_in(page, system)
         menu = page.locator("#row-menu")
         page.get_by_label(f"More actions: {other}").click()
-        _check(page)
+        check_accessibility(page)
         page.keyboard.press("Escape")
         for action, message in (
             ("Disable", f"Disabled /{code}."),
@@ -382,7 +380,7 @@ def test_a_phone_shows_the_end_of_a_long_target_without_its_directory(chromium: 
         page.goto(f"{pages_of(system)}/ui?tag=directory")
         target = page.get_by_text("example.com/blog/2026/customers/europe/new-story-18")
         assert target.evaluate("(target) => target.scrollWidth <= target.clientWidth")
-        _check(page)
+        check_accessibility(page)
 
 
 def test_a_search_highlights_its_words_and_can_be_removed(chromium: Browser, system: System) -> None:

@@ -2,10 +2,9 @@
 
 from playwright.sync_api import Browser, expect
 
+from tests.end_to_end.browser import LOOKS, TARGET, new_page, open_list, pages_of, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import WITH_KEY, System
-from tests.end_to_end.test_dashboard import LOOKS, TARGET, new_page, pages_of, sign_in
-from tests.end_to_end.test_link_list import open_list
 
 
 def test_going_back_from_unsaved_settings_can_be_cancelled(chromium: Browser, system: System) -> None:

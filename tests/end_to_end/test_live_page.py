@@ -5,8 +5,8 @@ from contextlib import closing
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
 from playwright.sync_api import Browser, expect
 
+from tests.end_to_end.browser import click, new_page, shorten, sign_in
 from tests.end_to_end.systems import all_in_one
-from tests.end_to_end.test_dashboard import click, new_page, shorten, sign_in
 from tests.local_servers.rabbitmq import Rabbitmq
 
 

@@ -3,10 +3,9 @@
 import pytest
 from playwright.sync_api import Browser, expect
 
+from tests.end_to_end.browser import LOOKS, TARGET, new_page, open_list, pages_of, shorten, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
-from tests.end_to_end.test_dashboard import LOOKS, TARGET, new_page, pages_of, shorten, sign_in
-from tests.end_to_end.test_link_list import open_list
 
 
 @pytest.mark.parametrize("is_tagged", [True, False])

@@ -10,10 +10,10 @@ import pytest
 from playwright.sync_api import Browser, Page, Response, expect
 
 from tests.analytics.geo_database import write_geo_database
+from tests.end_to_end.browser import pages_of, sign_in
 from tests.end_to_end.client import create_link, follow_links
 from tests.end_to_end.past_clicks import replace_clicks
 from tests.end_to_end.systems import WITH_KEY, System, all_in_one
-from tests.end_to_end.test_dashboard import pages_of, sign_in
 from urlshortener.analytics.locations import Locations
 from urlshortener.clock import utc_now
 from urlshortener.events.event import AccessEvent, EventId

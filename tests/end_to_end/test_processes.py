@@ -18,6 +18,7 @@ import httpx
 import pytest
 
 import urlshortener
+from tests.end_to_end.client import open_idle_connections, status_or_error
 from tests.end_to_end.systems import Process
 from tests.local_servers.ports import free_port
 from tests.local_servers.waiting import wait_until
@@ -38,13 +39,6 @@ def running() -> Iterator[Process]:
     with Process("run", {"ADMIN_TOKEN": ""}) as process:
         process.start()
         yield process
-
-
-def _status(url: str) -> int | str:
-    try:
-        return httpx.get(url, timeout=2).status_code
-    except httpx.HTTPError as error:
-        return type(error).__name__
 
 
 def _pid(process: Process) -> int:
@@ -76,8 +70,8 @@ def _free_ports() -> dict[str, str]:
 def test_a_signal_stops_the_process_after_the_drain_delay(process: Process, number: signal.Signals) -> None:
     (shortener, _), (ops, _) = process.urls, process.ops_urls
     os.kill(_pid(process), number)
-    wait_until(lambda: _status(f"{ops}/ready") == 503, "it is not ready", within_seconds=1.9)
-    assert _status(f"{shortener}/health") == 200  # it still serves requests
+    wait_until(lambda: status_or_error(f"{ops}/ready") == 503, "it is not ready", within_seconds=1.9)
+    assert status_or_error(f"{shortener}/health") == 200  # it still serves requests
     wait_until(lambda: not process.is_running, "it ends", within_seconds=10)
     assert process._keeper is not None
     assert process._keeper.returncode == 0
@@ -102,9 +96,11 @@ def test_a_process_that_waits_for_the_database_exits_with_0_after_a_signal() -> 
     }
     with Process("shortener", settings) as process:
         process.launch()
-        wait_until(lambda: _status(f"{process.ops_urls[0]}/ready") == 503, "its ports are open", within_seconds=15)
-        assert _status(f"{process.urls[0]}/health") == 200
-        assert _status(f"{process.urls[0]}/somecode") == 503
+        wait_until(
+            lambda: status_or_error(f"{process.ops_urls[0]}/ready") == 503, "its ports are open", within_seconds=15
+        )
+        assert status_or_error(f"{process.urls[0]}/health") == 200
+        assert status_or_error(f"{process.urls[0]}/somecode") == 503
         os.kill(_pid(process), signal.SIGTERM)
         wait_until(lambda: not process.is_running, "it ends", within_seconds=10)
         assert process._keeper is not None
@@ -243,7 +239,7 @@ def test_logs_about_unavailable_servers_contain_no_passwords(command: str) -> No
     with Process(command, settings) as process:
         process.launch()
         wait_until(lambda: '"waiting"' in process.log_tail(), "it logs a warning", within_seconds=15)
-        assert _status(f"{process.urls[0]}/somecode") in (404, 503)
+        assert status_or_error(f"{process.urls[0]}/somecode") in (404, 503)
         process.stop()
         log = process.log.read_text()
     assert {json.loads(line)["level"] for line in log.splitlines()} >= {"warning"}
@@ -265,24 +261,13 @@ class FewDescriptors(Process):
         return ["sh", "-c", 'ulimit -n 256; exec "$@"', "sh", *super()._command()]
 
 
-def open_idle_connections(stack: contextlib.ExitStack, url: str) -> None:
-    """Open 400 connections, and wait until the server has accepted them. Until then, it may drop other new ones.
-
-    The time limit is shorter than the 5 s after which the server would close them anyway.
-    """
-    host, port = url.removeprefix("http://").split(":")
-    for _ in range(400):
-        stack.enter_context(socket.create_connection((host, int(port)), 5))
-    wait_until(lambda: _status(f"{url}/health") == 200, "all connections are accepted", within_seconds=2)
-
-
 def test_idle_connections_cannot_exhaust_the_file_descriptors() -> None:
     with FewDescriptors("run", {}) as process, contextlib.ExitStack() as stack:
         process.start()
         for url in process.urls:
             open_idle_connections(stack, url)
-            assert [_status(f"{ops}/health") for ops in process.ops_urls] == [200, 200]
-            assert [_status(f"{main}/health") for main in process.urls] == [200, 200]
+            assert [status_or_error(f"{ops}/health") for ops in process.ops_urls] == [200, 200]
+            assert [status_or_error(f"{main}/health") for main in process.urls] == [200, 200]
         assert '"level":"error"' not in process.log_tail()
 
 

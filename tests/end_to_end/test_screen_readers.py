@@ -2,10 +2,9 @@
 
 from playwright.sync_api import Browser, expect
 
+from tests.end_to_end.browser import new_page, open_list, pages_of, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
-from tests.end_to_end.test_dashboard import new_page, pages_of, sign_in
-from tests.end_to_end.test_link_list import open_list
 
 
 def test_the_live_page_pauses_while_a_screen_reader_is_in_it(chromium: Browser, system: System) -> None:

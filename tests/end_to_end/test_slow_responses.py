@@ -1,36 +1,16 @@
 """What happens in a real browser if the reader goes on before a response has arrived."""
 
 import re
-import time
 from uuid import uuid4
 
 from playwright.sync_api import Browser, Page, Route, expect
 
+from tests.end_to_end.browser import message_about, new_page, pages_of, sign_in
 from tests.end_to_end.client import create_link
+from tests.end_to_end.held_requests import hold_next, release, wait_for
 from tests.end_to_end.systems import System
-from tests.end_to_end.test_dashboard import message_about, new_page, pages_of, sign_in
 
 IGNORED = "Your last action was ignored"
-
-
-def hold_next(page: Page, url_part: str) -> list[Route]:
-    """Hold back the next request whose URL contains this text. It is added to the returned list."""
-    held: list[Route] = []
-    page.route(re.compile(re.escape(url_part)), lambda route: route.fallback() if held else held.append(route))
-    return held
-
-
-def wait_for(page: Page, held: list[Route]) -> Route:
-    """Return the request that is held back, as soon as there is one."""
-    end = time.monotonic() + 10
-    while not held:
-        assert time.monotonic() < end
-        page.wait_for_timeout(10)
-    return held[0]
-
-
-def release(page: Page, held: list[Route]) -> None:
-    wait_for(page, held).continue_()
 
 
 def save_title_slowly(page: Page, system: System) -> list[Route]:

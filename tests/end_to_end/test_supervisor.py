@@ -17,9 +17,8 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.end_to_end.client import create_link, wait_for_counts
+from tests.end_to_end.client import create_link, open_idle_connections, wait_for_counts
 from tests.end_to_end.systems import Process, System, migrate, settings_of
-from tests.end_to_end.test_processes import open_idle_connections
 from tests.local_servers.postgresql import Postgresql
 from tests.local_servers.rabbitmq import Rabbitmq
 from tests.local_servers.redis import Redis

@@ -3,10 +3,10 @@
 import httpx
 from playwright.sync_api import Browser, Locator, Page, expect
 
+from tests.end_to_end.browser import new_page, pages_of, sign_in
 from tests.end_to_end.client import create_link
+from tests.end_to_end.held_requests import hold_next, release
 from tests.end_to_end.systems import WITH_KEY, System
-from tests.end_to_end.test_dashboard import new_page, pages_of, sign_in
-from tests.end_to_end.test_slow_responses import hold_next, release
 
 
 def open_settings(page: Page, system: System, code: str) -> Locator:

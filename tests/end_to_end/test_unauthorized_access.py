@@ -10,9 +10,9 @@ import httpx
 from playwright.sync_api import Browser, Page, expect
 
 from tests.conftest import installed
+from tests.end_to_end.browser import USER_AGENT, new_page, open_menu, pages_of, shorten, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import API_KEY, WITH_KEY, System, all_in_one
-from tests.end_to_end.test_dashboard import USER_AGENT, new_page, open_menu, pages_of, shorten, sign_in
 from tests.local_servers.nginx import Nginx
 
 HEADERS = """

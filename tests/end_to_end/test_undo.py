@@ -7,9 +7,9 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
+from tests.end_to_end.browser import LOOKS, check_accessibility, new_page, pages_of, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import WITH_KEY, System
-from tests.end_to_end.test_dashboard import LOOKS, _check, new_page, pages_of, sign_in
 
 
 def open_preview(page: Page, system: System) -> list[str]:
@@ -31,7 +31,7 @@ def test_a_link_is_skipped_by_keyboard(chromium: Browser, system: System, look: 
         skipped, other = open_preview(page, system)
         page.get_by_label(f"Skip: {skipped}").press("Enter")
         expect(page.get_by_label(f"Do not skip: {skipped}")).to_be_focused()
-        _check(page)
+        check_accessibility(page)
         page.get_by_role("button", name="Undo their other changes").click()
         expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
         assert is_enabled(system, skipped) and not is_enabled(system, other)

@@ -10,8 +10,8 @@ import aiormq
 import pytest
 from pamqp.commands import Basic
 
+from tests.events.broker_client import TOPOLOGY, broker_of, channel_to, publish, receive_all, wait_until
 from tests.events.memory_spool import event_body
-from tests.events.test_amqp_publisher import TOPOLOGY, broker_of, channel_to, receive_all, wait_until
 from tests.local_servers.rabbitmq import Rabbitmq
 from urlshortener.events.amqp import AmqpConsumer, Broker
 from urlshortener.events.amqp.consumer import AmqpDelivery, _InvalidMessage
@@ -32,18 +32,6 @@ async def source(broker: Broker) -> AsyncIterator[AmqpConsumer]:
     source = AmqpConsumer(broker, TOPOLOGY)
     yield source
     await source.close()
-
-
-async def publish(broker: Broker, *bodies: bytes, **properties: str) -> None:
-    async with channel_to(broker) as channel:
-        for body in bodies:
-            await channel.basic_publish(
-                body,
-                exchange=TOPOLOGY.exchange,
-                routing_key=TOPOLOGY.routing_key,
-                properties=aiormq.spec.Basic.Properties(delivery_mode=2, **properties),  # type: ignore[arg-type]
-                mandatory=True,
-            )
 
 
 async def next_deliveries(deliveries: AsyncIterator[AmqpDelivery], count: int) -> list[AmqpDelivery]:

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable
 import pytest
 from pamqp.commands import Basic
 
+from tests.events.broker_client import publishing, wait_until
 from tests.events.faulty_broker import FaultyBroker, Reply
 from tests.events.memory_spool import MemorySpool
-from tests.events.test_amqp_publisher import publishing, wait_until
 from urlshortener.events.amqp import Broker
 from urlshortener.events.amqp import publisher as amqp_publisher
 from urlshortener.events.spool.spool import SpoolBatch

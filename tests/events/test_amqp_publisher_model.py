@@ -22,7 +22,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from pamqp.commands import Basic
 from pamqp.header import ContentHeader
 
-from tests.events.test_spool import append_event, identities, simulate_kill
+from tests.events.spools import append_event, identities, simulate_kill
 from urlshortener.events.amqp import AmqpPublisher, Broker, Topology
 from urlshortener.events.amqp.connection import Connection, ConnectionLost
 from urlshortener.events.spool.spool import Spool, SpoolBatch

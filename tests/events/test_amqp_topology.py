@@ -2,8 +2,8 @@
 
 import pytest
 
+from tests.events.broker_client import broker_of, publishing, wait_until
 from tests.events.memory_spool import MemorySpool
-from tests.events.test_amqp_publisher import broker_of, publishing, wait_until
 from tests.local_servers.rabbitmq import Rabbitmq
 from urlshortener.events.amqp import AmqpConsumer, Broker, Topology
 

@@ -9,9 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.events.broker_client import TOPOLOGY, broker_of, channel_to, publish, receive_all
 from tests.events.memory_spool import event_body
-from tests.events.test_amqp_consumer import publish
-from tests.events.test_amqp_publisher import TOPOLOGY, broker_of, channel_to, receive_all
 from tests.local_servers.rabbitmq import Rabbitmq
 from urlshortener.errors import Unavailable
 from urlshortener.events.amqp import AmqpConsumer, AmqpDeadLetters, Broker, Topology
@@ -22,7 +21,7 @@ from urlshortener.events.in_process import InProcessSource
 from urlshortener.events.spool.spool import Spool
 
 _INVALID = b'{"this is": "no event"}'
-_AT = datetime(2026, 11, 23, 10, 0, tzinfo=UTC)
+AT = datetime(2026, 11, 23, 10, 0, tzinfo=UTC)
 
 
 @pytest.fixture
@@ -115,7 +114,7 @@ async def test_a_dead_letter_remains_if_its_replay_is_not_confirmed(rabbitmq: Ra
 
 
 def _line(epoch: str, body: bytes) -> str:
-    return json.dumps({"at": _AT.isoformat(), "reason": "because", "epoch": epoch, "body": body.decode()}) + "\n"
+    return json.dumps({"at": AT.isoformat(), "reason": "because", "epoch": epoch, "body": body.decode()}) + "\n"
 
 
 async def test_dead_letters_replayed_from_a_spool_keep_their_epochs_and_sequence_numbers(tmp_path: Path) -> None:
@@ -123,16 +122,16 @@ async def test_dead_letters_replayed_from_a_spool_keep_their_epochs_and_sequence
     body = event_body(7).replace(b"0123456789abcdef", epoch.encode())
     file = tmp_path / "dead-letters.jsonl"
     file.write_text(_line(epoch, body) + _line(epoch, _INVALID) + "torn")
-    letters = SpoolDeadLetters(tmp_path, _AT.timestamp)
+    letters = SpoolDeadLetters(tmp_path, AT.timestamp)
     shown = await letters.first(10)
     assert [(letter.reason, letter.at, letter.is_valid_event) for letter in shown] == [
-        ("because", _AT, True),
-        ("because", _AT, False),
+        ("because", AT, True),
+        ("because", AT, False),
         ("the line itself cannot be read", None, False),
     ]
     assert await letters.replay(10, include_invalid=True, progress=lambda _: None) == ReplayResult(1, 2)
     assert [letter.reason for letter in await letters.first(10)] == ["because", "the line itself cannot be read"]
-    spool = Spool(tmp_path, 1 << 26, _AT.timestamp)
+    spool = Spool(tmp_path, 1 << 26, AT.timestamp)
     async with InProcessSource(spool).deliveries() as deliveries:
         delivery = await asyncio.wait_for(anext(deliveries), 5)
         assert [event.id for event in delivery.events] == [EventId(epoch, 7)]
@@ -142,10 +141,10 @@ async def test_dead_letters_replayed_from_a_spool_keep_their_epochs_and_sequence
 
 
 async def test_dead_letters_of_a_running_process_are_not_replayed_until_it_ends(tmp_path: Path) -> None:
-    spool = Spool(tmp_path, 1 << 26, _AT.timestamp)
+    spool = Spool(tmp_path, 1 << 26, AT.timestamp)
     body = event_body(7).replace(b"0123456789abcdef", spool.epoch.encode())
     (tmp_path / "dead-letters.jsonl").write_text(_line(spool.epoch, body))
-    letters = SpoolDeadLetters(tmp_path, _AT.timestamp)
+    letters = SpoolDeadLetters(tmp_path, AT.timestamp)
     assert await letters.replay(10, include_invalid=False, progress=lambda _: None) == ReplayResult(0, 1)
     assert len(await letters.first(10)) == 1
     spool.close()

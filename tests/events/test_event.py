@@ -13,7 +13,7 @@ from urlshortener.events.event import AccessEvent, EventId, InvalidEvent, PlainA
 from urlshortener.events.spool.spool import Spool
 from urlshortener.events.visitor import Visitors
 
-_AT = datetime(2026, 11, 23, 10, 0, 0, 123456, UTC)
+AT = datetime(2026, 11, 23, 10, 0, 0, 123456, UTC)
 _EVENT = {"event_id": "019", "code": "cat", "accessed_at": "2026-11-23T10:00:00.123456Z"}
 
 
@@ -28,10 +28,10 @@ headers = st.none() | st.text(min_size=1, max_size=100)
 def test_a_decoded_event_equals_the_encoded_one(
     user_agent: str | None, referer: str | None, seq: int, request: str | None
 ) -> None:
-    body = encode("epoch-1", seq, "019", "cat", _AT, user_agent, "192.0.2.0", referer, "9f2c", request)
+    body = encode("epoch-1", seq, "019", "cat", AT, user_agent, "192.0.2.0", referer, "9f2c", request)
     assert b"\n" not in body
     (event,) = decode(body)
-    assert event == AccessEvent(EventId("epoch-1", seq), "cat", _AT, user_agent, "192.0.2.0", referer, "9f2c", request)
+    assert event == AccessEvent(EventId("epoch-1", seq), "cat", AT, user_agent, "192.0.2.0", referer, "9f2c", request)
     assert decode(b"[" + body + b"," + body + b"]") == [event, event]
 
 
@@ -44,7 +44,7 @@ def test_a_decoded_event_equals_the_encoded_one(
 def test_encode_plain_returns_the_same_bytes_as_encode(
     header: str | None, seq: int, request: str | None, microsecond: int
 ) -> None:
-    at = _AT.replace(microsecond=microsecond)
+    at = AT.replace(microsecond=microsecond)
     as_json = msgspec.json.encode(header)
     request_id_field = b"" if request is None else b',"request_id":"r1"'
     plain: PlainAccess = (b"cat", as_json, b'"192.0.2.0"', as_json, b"9f2c", request_id_field)
@@ -55,12 +55,12 @@ def test_encode_plain_returns_the_same_bytes_as_encode(
 
 
 def test_header_bytes_that_cannot_be_decoded_are_replaced() -> None:
-    (event,) = decode(encode("e", 0, "019", "cat", _AT, "a\udcffb", None, None, None))
+    (event,) = decode(encode("e", 0, "019", "cat", AT, "a\udcffb", None, None, None))
     assert event.user_agent == "a?b"
 
 
 def test_long_headers_are_truncated() -> None:
-    (event,) = decode(encode("e", 0, "019", "cat", _AT, "a" * 5000, None, "b" * 5000, None))
+    (event,) = decode(encode("e", 0, "019", "cat", AT, "a" * 5000, None, "b" * 5000, None))
     assert (len(event.user_agent or ""), len(event.referer or "")) == (512, 1024)
 
 
@@ -76,7 +76,7 @@ def test_an_event_without_epoch_and_sequence_is_identified_by_its_event_id() -> 
 
 
 def test_the_request_id_is_optional() -> None:
-    assert b"request_id" not in encode("e", 0, "019", "cat", _AT, None, None, None, None)
+    assert b"request_id" not in encode("e", 0, "019", "cat", AT, None, None, None, None)
     for request_id in (None, "4bf9", "a" * 64):
         (event,) = decode(_body(epoch="e", seq=0, request_id=request_id))
         assert event.request_id == request_id
@@ -90,7 +90,7 @@ def test_the_request_id_of_an_event_without_an_epoch_is_ignored() -> None:
 def test_codes_that_only_later_versions_allow_are_accepted(code: str) -> None:
     """During an upgrade, this version may receive events for domains and codes that only the new version allows."""
     assert decode(_body(code=code))[0].code == code
-    assert decode(encode("e", 0, "019", code, _AT, None, None, None, None))[0].code == code
+    assert decode(encode("e", 0, "019", code, AT, None, None, None, None))[0].code == code
 
 
 def test_unknown_fields_are_ignored() -> None:
@@ -175,24 +175,24 @@ def test_the_full_address_is_kept_if_the_setting_allows_it() -> None:
 
 def test_a_visitor_hash_is_equal_on_all_replicas_and_differs_between_links_and_days() -> None:
     here, there = (Visitors("secret-of-all-replicas", keep_full_address=False) for _ in range(2))
-    first = here.hash("cat", "192.0.2.77", "Firefox", _AT)
-    assert there.hash("cat", "192.0.2.77", "Firefox", _AT + timedelta(hours=13)) == first
-    assert here.hash("cat", "192.0.2.77", "Firefox", _AT + timedelta(days=1)) != first
-    assert here.hash("cat", "192.0.2.77", "Firefox", _AT) == first
-    assert here.hash("cat", "192.0.2.78", "Firefox", _AT) != first
-    assert here.hash("cat", "192.0.2.77", "Chrome", _AT) != first
-    assert here.hash("dog", "192.0.2.77", "Firefox", _AT) != first
-    assert Visitors("another-secret-word", keep_full_address=False).hash("cat", "192.0.2.77", "Firefox", _AT) != first
+    first = here.hash("cat", "192.0.2.77", "Firefox", AT)
+    assert there.hash("cat", "192.0.2.77", "Firefox", AT + timedelta(hours=13)) == first
+    assert here.hash("cat", "192.0.2.77", "Firefox", AT + timedelta(days=1)) != first
+    assert here.hash("cat", "192.0.2.77", "Firefox", AT) == first
+    assert here.hash("cat", "192.0.2.78", "Firefox", AT) != first
+    assert here.hash("cat", "192.0.2.77", "Chrome", AT) != first
+    assert here.hash("dog", "192.0.2.77", "Firefox", AT) != first
+    assert Visitors("another-secret-word", keep_full_address=False).hash("cat", "192.0.2.77", "Firefox", AT) != first
 
 
 def test_visitor_hashes_are_the_same_in_every_version_and_in_batches() -> None:
     """Otherwise visitors would be counted twice during an upgrade, while two versions are running."""
     visitors = Visitors("secret-of-all-replicas", keep_full_address=False)
-    assert visitors.hash("cat", "192.0.2.77", "Firefox", _AT) == "114b72121bea07c041ff5365"
+    assert visitors.hash("cat", "192.0.2.77", "Firefox", AT) == "114b72121bea07c041ff5365"
     visits = [(b"cat", b"192.0.2.77", b"Firefox"), ("größe".encode(), b"", b"")]
-    assert visitors.hash_batch(visits, _AT) == [
+    assert visitors.hash_batch(visits, AT) == [
         b"114b72121bea07c041ff5365",
-        visitors.hash("größe", None, None, _AT).encode(),
+        visitors.hash("größe", None, None, AT).encode(),
     ]
 
 
@@ -200,9 +200,7 @@ async def test_the_spool_does_not_contain_full_addresses(tmp_path: Path) -> None
     visitors = Visitors("secret-of-all-replicas", keep_full_address=False)
     spool = Spool(tmp_path, 1 << 20)
     address, agent = "198.51.100.213", "Firefox"
-    await spool.append(
-        "cat", _AT, agent, visitors.mask_address(address), None, visitors.hash("cat", address, agent, _AT)
-    )
+    await spool.append("cat", AT, agent, visitors.mask_address(address), None, visitors.hash("cat", address, agent, AT))
     written = b"".join(path.read_bytes() for path in tmp_path.glob("*/*"))
     assert b"198.51.100.0" in written
     assert address.encode() not in written

@@ -15,14 +15,14 @@ from urlshortener.events.event_source import Delivery, EventSource
 from urlshortener.events.in_process import InProcessSource
 from urlshortener.events.spool.spool import Spool
 
-_AT = datetime(2026, 11, 23, 10, 0, tzinfo=UTC)
+AT = datetime(2026, 11, 23, 10, 0, tzinfo=UTC)
 
 Send = Callable[[int], Awaitable[list[str]]]
 
 
 @pytest.fixture
 def spool(tmp_path: Path) -> Spool:
-    return Spool(tmp_path, 1 << 26, _AT.timestamp)
+    return Spool(tmp_path, 1 << 26, AT.timestamp)
 
 
 @pytest.fixture(params=["in-process", "amqp"])
@@ -42,7 +42,7 @@ async def channel(request: pytest.FixtureRequest, spool: Spool) -> AsyncIterator
     async def send(count: int) -> list[str]:
         codes = [f"code-{next(numbers)}" for _ in range(count)]
         for code in codes:
-            written = spool.append(code, _AT, None, None, None, None)
+            written = spool.append(code, AT, None, None, None, None)
         await written
         return codes
 
@@ -78,7 +78,7 @@ async def test_all_sent_events_are_delivered(channel: tuple[Send, EventSource]) 
     async with source.deliveries() as deliveries:
         got, codes = await received(deliveries, 1000)
         assert codes == set(sent)
-        assert all(event.at == _AT for delivery in got for event in delivery.events)
+        assert all(event.at == AT for delivery in got for event in delivery.events)
 
 
 async def test_deliveries_contain_the_progress_of_their_epoch_and_report_its_end(

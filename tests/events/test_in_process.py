@@ -11,19 +11,19 @@ import pytest
 from urlshortener.events.in_process import InProcessSource, SpoolDelivery
 from urlshortener.events.spool.spool import Spool
 
-_AT = datetime(2026, 11, 23, 10, 0, tzinfo=UTC)
+AT = datetime(2026, 11, 23, 10, 0, tzinfo=UTC)
 
 
 @pytest.fixture
 async def spool(tmp_path: Path) -> AsyncIterator[Spool]:
-    spool = Spool(tmp_path, 1 << 26, _AT.timestamp)
+    spool = Spool(tmp_path, 1 << 26, AT.timestamp)
     yield spool
     spool.close()
 
 
 async def sent(spool: Spool, *codes: str) -> None:
     """Append events in one event-loop iteration, so that they are in one frame."""
-    written = [spool.append(code, _AT, None, None, None, None) for code in codes]
+    written = [spool.append(code, AT, None, None, None, None) for code in codes]
     await asyncio.gather(*written)
 
 

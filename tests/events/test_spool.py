@@ -2,13 +2,10 @@
 
 import asyncio
 import errno
-import json
 import os
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -18,43 +15,18 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from tests.events.long_spool import create_dead_spool, measure_drain
-from urlshortener.events.spool.spool import Spool, SpoolBatch
+from tests.events.spools import (
+    AT,
+    append_event,
+    fixed_clock,
+    identities,
+    open_spool,
+    simulate_kill,
+    take_all,
+    take_identities,
+)
+from urlshortener.events.spool.spool import SpoolBatch
 from urlshortener.telemetry import EVENTS_UNSPOOLED, SPOOL_TORN
-
-_AT = datetime(2026, 11, 23, 10, 0, 0, 123456, UTC)
-_NO_LIMIT = 1 << 30
-
-
-def _seconds() -> float:
-    return _AT.timestamp()
-
-
-def open_spool(folder: Path, max_bytes: int = _NO_LIMIT, clock: Callable[[], float] = _seconds) -> Spool:
-    return Spool(folder, max_bytes, clock)
-
-
-def append_event(spool: Spool, code: str = "cat") -> "asyncio.Future[None]":
-    return spool.append(code, _AT, "Mozilla/5.0", "192.0.2.0", "https://example.com/", "9f2c")
-
-
-def identities(batch: SpoolBatch) -> list[tuple[str, int]]:
-    events = json.loads(b"[" + batch.body + b"]")
-    assert [event["seq"] for event in events] == list(range(batch.first_seq, batch.first_seq + batch.count))
-    return [(event["epoch"], event["seq"]) for event in events]
-
-
-async def take_all(spool: Spool, max_events: int = 256) -> list[SpoolBatch]:
-    """Take all batches that are available now."""
-    batches = []
-    while batch := spool._take(max_events):
-        batches.append(batch)
-    return batches
-
-
-async def take_identities(spool: Spool) -> set[tuple[str, int]]:
-    found = [identity for batch in await take_all(spool) for identity in identities(batch)]
-    assert len(found) == len(set(found))
-    return set(found)
 
 
 async def test_an_event_is_in_the_file_when_its_future_is_done(tmp_path: Path) -> None:
@@ -91,7 +63,7 @@ async def test_events_with_long_headers_do_not_make_batches_too_large(tmp_path: 
     if disk_is_full:
         spool._max_bytes = 0
     for at_once in (300, 20, 20):
-        futures = [spool.append("cat", _AT, "é" * 512, "192.0.2.0", "é" * 1024, "9f2c") for _ in range(at_once)]
+        futures = [spool.append("cat", AT, "é" * 512, "192.0.2.0", "é" * 1024, "9f2c") for _ in range(at_once)]
         await asyncio.gather(*futures)
     batches = await take_all(spool)
     assert {identity for batch in batches for identity in identities(batch)} == {(spool.epoch, n) for n in range(340)}
@@ -391,7 +363,7 @@ async def test_the_end_marker_of_an_epoch_older_than_a_week_is_not_sent(tmp_path
     dead.done(await dead.take())
     dead._save_cursors()
     simulate_kill(dead)
-    spool = open_spool(tmp_path, clock=lambda: _seconds() + 8 * 86400)
+    spool = open_spool(tmp_path, clock=lambda: fixed_clock() + 8 * 86400)
     assert await take_all(spool) == []
     assert spool.unsent == 0
 
@@ -400,7 +372,7 @@ async def test_events_older_than_a_week_are_quarantined_instead_of_sent(tmp_path
     dead = open_spool(tmp_path)
     await append_event(dead)
     simulate_kill(dead)
-    spool = open_spool(tmp_path, clock=lambda: _seconds() + 8 * 86400)
+    spool = open_spool(tmp_path, clock=lambda: fixed_clock() + 8 * 86400)
     assert await take_all(spool) == []
     assert len(list((tmp_path / "quarantine").glob("*.old"))) == 1
 
@@ -468,16 +440,6 @@ asyncio.run(main())
     identities_found = asyncio.run(found())
     for epoch, count in reported.items():
         assert {(epoch, seq) for seq in range(count)} <= identities_found
-
-
-def simulate_kill(spool: Spool) -> None:
-    """Stop writing and release the locks, as if the process were killed."""
-    # A timer would write to a closed file descriptor, which the next spool may have reused for another file.
-    for timer in filter(None, (spool._cursor_timer, spool._disk_timer, spool._retire_timer)):
-        timer.cancel()
-    for epoch in spool._epochs():
-        epoch.release()
-    spool._is_closed = True
 
 
 class SpoolModel(RuleBasedStateMachine):

@@ -20,7 +20,7 @@ from typing import Any
 
 import pytest
 
-from tests.events.test_spool import append_event, identities, open_spool, simulate_kill, take_identities
+from tests.events.spools import append_event, identities, open_spool, simulate_kill, take_identities
 from urlshortener.events.spool import epoch_queue
 from urlshortener.events.spool.spool import Spool
 

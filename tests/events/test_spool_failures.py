@@ -10,7 +10,7 @@ from typing import NoReturn
 
 import pytest
 
-from tests.events.test_spool import _seconds, append_event, open_spool, simulate_kill, take_all, take_identities
+from tests.events.spools import append_event, fixed_clock, open_spool, simulate_kill, take_all, take_identities
 from urlshortener.events.spool.adoption import MAX_ADOPTED
 from urlshortener.events.spool.spool import Spool
 
@@ -130,7 +130,7 @@ async def _leave_dead_epoch(folder: Path) -> str:
 async def test_old_events_that_cannot_be_quarantined_stay_in_the_spool_and_do_not_block_others(tmp_path: Path) -> None:
     (tmp_path / "quarantine").write_text("no folder")
     old_epoch = await _leave_dead_epoch(tmp_path)
-    spool = open_spool(tmp_path, clock=lambda: _seconds() + 8 * _DAY_SECONDS)
+    spool = open_spool(tmp_path, clock=lambda: fixed_clock() + 8 * _DAY_SECONDS)
     assert await take_all(spool) == []
     spool.close()
     (tmp_path / "quarantine").unlink()
@@ -141,7 +141,7 @@ async def test_an_epoch_that_cannot_be_read_is_tried_again_after_a_minute(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     old_epoch = await _leave_dead_epoch(tmp_path)
-    now = _seconds()
+    now = fixed_clock()
     with monkeypatch.context() as patch:
         patch.setattr("urlshortener.events.spool.adoption.Epoch.adopt", fail_as_full)
         spool = open_spool(tmp_path, clock=lambda: now)

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.events.test_amqp_publisher import broker_of, publishing, receive_all, sequence_numbers, wait_until
-from tests.events.test_spool import _AT, append_event
+from tests.events.broker_client import broker_of, publishing, receive_all, sequence_numbers, wait_until
+from tests.events.spools import AT, append_event
 from tests.local_servers.rabbitmq import Rabbitmq
 from urlshortener.errors import ChannelUnavailable
 from urlshortener.events.spool import strict_mode
@@ -15,7 +15,7 @@ from urlshortener.events.spool.spool import Spool
 
 
 def open_spool(folder: Path, max_bytes: int = 1 << 30) -> Spool:
-    return Spool(folder, max_bytes, _AT.timestamp, strict=True)
+    return Spool(folder, max_bytes, AT.timestamp, strict=True)
 
 
 async def test_a_strict_append_completes_when_its_event_is_confirmed(tmp_path: Path) -> None:

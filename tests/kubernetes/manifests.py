@@ -20,6 +20,15 @@ from tests.conftest import installed
 from tests.local_servers.server import ServerMissing
 from urlshortener.settings import Settings
 
+OPERATORS = {
+    "Longhorn": "longhorn-system",
+    "CloudNativePG": "cnpg-system",
+    "Redis operator": "redis-operator",
+    "RabbitMQ cluster operator": "rabbitmq-system",
+    "SealedSecrets": "kube-system",
+    "Jaeger operator": "observability",
+}
+
 Object = dict[str, Any]
 
 ROOT = Path(__file__).parents[2]

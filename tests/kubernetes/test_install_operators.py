@@ -9,19 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.kubernetes.manifests import ROOT
+from tests.kubernetes.manifests import OPERATORS, ROOT
 from tests.project.markdown_tables import tables
 
 _SCRIPT = ROOT / "k8s" / "helm" / "install-operators.sh"
 
-OPERATORS = {
-    "Longhorn": "longhorn-system",
-    "CloudNativePG": "cnpg-system",
-    "Redis operator": "redis-operator",
-    "RabbitMQ cluster operator": "rabbitmq-system",
-    "SealedSecrets": "kube-system",
-    "Jaeger operator": "observability",
-}
 
 # Replaces helm, kubectl and sleep. Calls whose arguments contain $FAIL_ON fail: all of them, or the first $FAILURES.
 # Other calls succeed, as if all objects existed. $INGRESS_CLASS is the ingress class that exists, if any. If $ANSWER is

@@ -11,8 +11,8 @@ import pytest
 import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from tests.links.recording_database import RecordingDatabase
 from tests.links.stores import NOW, draft, later, migrated_database, opened
-from tests.links.test_query_plans import RecordingDatabase
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.database.base import Database, fetch_all

@@ -5,13 +5,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 import pytest
 import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import AsyncConnection
 
+from tests.links.recording_database import RecordingDatabase, Work
 from tests.links.stores import NOW, draft, later, migrated_copy, migrated_database, migrated_file, opened, servers
 from tests.local_servers.postgresql import Postgresql
 from urlshortener.database.base import Database
@@ -25,8 +26,6 @@ from urlshortener.principal import FIRST_SPACE
 
 pytestmark = pytest.mark.slow
 
-T = TypeVar("T")
-Work = Callable[[AsyncConnection], Awaitable[T]]
 ROWS = 50_000
 _FIRST_SPACE = LinkFilter(space=FIRST_SPACE)
 _SQLITE_NAMES = {"links_code_key": "sqlite_autoindex_links_2"}  # SQLite numbers the indexes of constraints
@@ -34,54 +33,6 @@ _SQLITE_NAMES = {"links_code_key": "sqlite_autoindex_links_2"}  # SQLite numbers
 # Filling a database takes 10 s, so each test gets a copy.
 _filled_file: list[bytes] = []
 _filled_templates: dict[Postgresql, str] = {}
-
-
-class RecordingDatabase:
-    """A database that records its statements and explains their plans."""
-
-    has_replica = False
-
-    def __init__(self, database: Database) -> None:
-        self._database = database
-        self._sent: list[tuple[str, Any]] = []
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._database, name)
-
-    async def read(self, work: Work[T]) -> T:
-        return await self._database.read(lambda connection: self._recording(connection, work))
-
-    async def read_slowly(self, work: Work[T]) -> T:
-        return await self.read(work)
-
-    async def read_replica(self, work: Work[T]) -> T:
-        return await self.read(work)
-
-    async def write(self, work: Work[T]) -> T:
-        return await self._database.write(lambda connection: self._recording(connection, work))
-
-    async def plan(self, position: int = 0) -> str:
-        """Return the query plan of one of the statements since the last call of this method."""
-        text, values = self._sent[position]
-        self._sent.clear()
-
-        async def explain(connection: AsyncConnection) -> str:
-            word = "EXPLAIN QUERY PLAN" if connection.dialect.name == "sqlite" else "EXPLAIN"
-            lines = await connection.exec_driver_sql(f"{word} {text}", values)
-            return "\n".join(str(line[-1]) for line in lines)
-
-        return await self._database.read(explain)
-
-    async def _recording(self, connection: AsyncConnection, work: Work[T]) -> T:
-        def note(_: Any, __: Any, text: str, values: Any, *___: Any) -> None:
-            if not text.startswith("BEGIN"):
-                self._sent.append((text, values))
-
-        sa.event.listen(connection.sync_connection, "before_cursor_execute", note)
-        try:
-            return await work(connection)
-        finally:
-            sa.event.remove(connection.sync_connection, "before_cursor_execute", note)
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])

@@ -159,3 +159,14 @@ def test_violations_are_detected(module: str, code: str) -> None:
 def test_redirects_do_not_depend_on_analytics(module: str) -> None:
     imports = _imports(module, ast.parse(_modules()[module].read_text()))
     assert not [name for name in imports if _inside(name, f"{_PACKAGE}.analytics")]
+
+
+def test_no_test_file_is_imported() -> None:
+    """Otherwise, moving or deleting a test could break other files."""
+    imported = [
+        (path.name, name)
+        for path in Path(__file__).parents[1].rglob("*.py")
+        for name in _imports("tests", ast.parse(path.read_text()))
+        if name.startswith("tests.") and ".test_" in name
+    ]
+    assert imported == []

@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.kubernetes.manifests import COMPONENTS, ENVIRONMENTS, ROOT, Manifests, documents, render
-from tests.kubernetes.test_install_operators import OPERATORS
+from tests.kubernetes.manifests import COMPONENTS, ENVIRONMENTS, OPERATORS, ROOT, Manifests, documents, render
 from tests.project.markdown_tables import tables
 
 _DOCS = ROOT / "docs"

@@ -6,6 +6,12 @@ from html.parser import HTMLParser
 
 import httpx
 
+from urlshortener.accounts.people import People
+from urlshortener.principal import ADMIN, Role
+
+PASSWORD = "correct horse"
+ANA = "ana@example.org"
+
 
 async def shorten(browser: httpx.AsyncClient, url: str, **fields: str) -> httpx.Response:
     return await browser.post("/ui", data={"url": url, **fields})
@@ -76,3 +82,25 @@ def figures(page: httpx.Response) -> dict[str, str]:
     """The numbers above the graph, by their names."""
     found = re.findall(r"<dt>(.*?)</dt><dd>(.*?)</dd>", page.text)
     return {name: re.sub(r"<[^>]*>", "", number) for name, number in found}
+
+
+async def change(browser: httpx.AsyncClient, path: str = "/ui/change", **fields: str | list[str]) -> httpx.Response:
+    return await browser.post(path, data=fields)
+
+
+def hidden_fields(page: httpx.Response) -> dict[str, str]:
+    return dict(re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)">', page.text))
+
+
+async def sign_in(visitor: httpx.AsyncClient, people: People, role: Role) -> None:
+    """Accept an invitation with this role."""
+    invitation = f"/ui/invitation/{await people.invite(ADMIN, ANA, role, replace_role=True)}"
+    response = await visitor.post(invitation, data={"password": PASSWORD})
+    assert (response.status_code, response.headers["Location"]) == (303, "/ui")
+
+
+async def press(browser: httpx.AsyncClient, page: httpx.Response, label: str) -> httpx.Response:
+    """Send the form with this button."""
+    [(action, content)] = set(re.findall(rf'<form method="post" action="([^"]+)"(.*>){label}</button>', page.text))
+    fields = dict(re.findall(r'name="(\w+)" value="([^"]*)"', content))
+    return await browser.post(html.unescape(action), data=fields, follow_redirects=True)

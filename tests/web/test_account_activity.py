@@ -8,8 +8,7 @@ from markupsafe import Markup
 
 from tests.web.conftest import Clock, Links
 from tests.web.pages import follow, text_of
-from tests.web.test_activity_page import INTRUDER, NO_HOSTS
-from tests.web.test_bulk_undo import EVIL, confirm, create, preview
+from tests.web.undo import EVIL, INTRUDER, NO_HOSTS, confirm, create, preview
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.history import AccountChange, Action
 from urlshortener.accounts.people import People

@@ -10,29 +10,18 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock, Links
-from tests.web.pages import follow, found, save, settings_form, shorten, text_of
-from tests.web.test_list_changes import hidden_fields
-from tests.web.test_people_pages import ANA, sign_in
+from tests.web.pages import ANA, follow, found, hidden_fields, press, save, settings_form, shorten, sign_in, text_of
+from tests.web.undo import INTRUDER, NO_HOSTS
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.links.link import Change
-from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.tags import MAX_TAGS
 from urlshortener.links.validation import NewLink
-from urlshortener.principal import ADMIN, Principal, Role
+from urlshortener.principal import ADMIN, Role
 from urlshortener.web.dashboard import activity
 
-INTRUDER = Principal("key ci", Role.EDITOR)
-NO_HOSTS = OwnHosts((), ())
 GOOD_END = "https://good.example/end"
-
-
-async def press(browser: httpx.AsyncClient, page: httpx.Response, label: str) -> httpx.Response:
-    """Send the form with this button."""
-    [(action, content)] = set(re.findall(rf'<form method="post" action="([^"]+)"(.*>){label}</button>', page.text))
-    fields = dict(re.findall(r'name="(\w+)" value="([^"]*)"', content))
-    return await browser.post(html.unescape(action), data=fields, follow_redirects=True)
 
 
 async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.AsyncClient, people: People) -> None:

@@ -9,8 +9,7 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.pages import follow, text_of
-from tests.web.test_activity_page import INTRUDER, NO_HOSTS
-from tests.web.test_bulk_undo import EVIL, GOOD, confirm, create
+from tests.web.undo import EVIL, GOOD, INTRUDER, NO_HOSTS, confirm, create
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import Change
 from urlshortener.links.validation import NewLink

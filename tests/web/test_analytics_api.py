@@ -11,8 +11,8 @@ from zoneinfo import ZoneInfo
 import httpx
 import pytest
 
+from tests.web.api import created, problem
 from tests.web.conftest import RETENTION, Clock, access_event, client_for, open_analytics
-from tests.web.test_links_api import created, problem
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.explanation import CountExplainer

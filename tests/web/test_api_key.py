@@ -8,6 +8,7 @@ from uuid import UUID
 import httpx
 import pytest
 
+from tests.web.api import created, problem
 from tests.web.conftest import (
     API_KEY,
     Clock,
@@ -18,7 +19,6 @@ from tests.web.conftest import (
     make_shortener,
     open_analytics,
 )
-from tests.web.test_links_api import created, problem
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions

@@ -6,7 +6,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.web.test_links_api import created
+from tests.web.api import created
 from urlshortener.errors import ConfigError
 from urlshortener.settings import Settings
 from urlshortener.web.brand import Brand, contrast

@@ -5,8 +5,8 @@ from typing import Any
 import httpx
 import pytest
 
+from tests.web.api import count_tags, created, problem
 from tests.web.conftest import Links
-from tests.web.test_links_api import created, problem
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import Principal, Role
@@ -18,11 +18,6 @@ async def changed(client: httpx.AsyncClient, **body: Any) -> dict[str, Any]:
     answer = await client.post(CHANGES, json=body)
     assert answer.status_code == 200, answer.text
     return dict(answer.json())
-
-
-async def tags(client: httpx.AsyncClient) -> dict[str, int]:
-    items = (await client.get("/api/v1/tags")).json()["items"]
-    return {tag["name"]: tag["links"] for tag in items}
 
 
 async def test_links_are_changed_by_code_and_unknown_codes_are_ignored(shortener: httpx.AsyncClient) -> None:
@@ -139,10 +134,10 @@ async def test_a_tag_is_renamed_on_all_links_and_merged_with_an_existing_one(sho
     await created(shortener, code="ant", tags=["summer/24", "sale"])
     await created(shortener, code="bee", tags=["summer/24", "summer"])
     await created(shortener, code="cat", tags=["summer"])
-    assert await tags(shortener) == {"summer": 2, "summer/24": 2, "sale": 1}
+    assert await count_tags(shortener) == {"summer": 2, "summer/24": 2, "sale": 1}
     renamed = await shortener.patch("/api/v1/tags/summer%2F24", json={"name": "Summer"})
     assert (renamed.status_code, renamed.json()) == (200, {"name": "summer", "changed": 2})
-    assert await tags(shortener) == {"summer": 3, "sale": 1}
+    assert await count_tags(shortener) == {"summer": 3, "sale": 1}
     again = await shortener.patch("/api/v1/tags/summer%2F24", json={"name": "Summer"})
     assert (again.status_code, again.json()) == (200, {"name": "summer", "changed": 0})
     unknown = await shortener.patch("/api/v1/tags/nothing", json={"name": "none"})
@@ -156,9 +151,9 @@ async def test_a_created_tag_exists_without_links(shortener: httpx.AsyncClient) 
     for name, links in (("Autumn", 0), ("autumn", 0), ("summer", 1)):
         answer = await shortener.post("/api/v1/tags", json={"name": name})
         assert (answer.status_code, answer.json()) == (201, {"name": name.lower(), "links": links})
-    assert await tags(shortener) == {"summer": 1, "sale": 1, "autumn": 0}
+    assert await count_tags(shortener) == {"summer": 1, "sale": 1, "autumn": 0}
     await shortener.delete("/api/v1/urls/ant")
-    assert await tags(shortener) == {"summer": 0, "autumn": 0}
+    assert await count_tags(shortener) == {"summer": 0, "autumn": 0}
     assert problem(await shortener.post("/api/v1/tags", json={"name": "a,b"})) == (422, "INVALID_BODY", "name")
 
 
@@ -166,7 +161,7 @@ async def test_a_tag_is_removed_from_all_links(shortener: httpx.AsyncClient) -> 
     await created(shortener, code="ant", tags=["summer", "sale"])
     for _ in range(2):
         assert (await shortener.delete("/api/v1/tags/Summer")).status_code == 204
-    assert await tags(shortener) == {"sale": 1}
+    assert await count_tags(shortener) == {"sale": 1}
 
 
 async def test_all_links_that_a_key_has_created_are_disabled_together(

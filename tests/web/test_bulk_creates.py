@@ -1,37 +1,19 @@
 """Bulk creates: each item gets the result that it would get as a request of its own."""
 
 from datetime import timedelta
-from typing import Any
 
 import httpx
 import pytest
 
+from tests.web.api import create_in_bulk, problem, summarise
 from tests.web.conftest import Clock
-from tests.web.test_links_api import problem
 from urlshortener.web.api.schemas import MAX_BULK_BYTES, MAX_BULK_LINKS
 
 URL = "https://example.com/"
 
 
-async def made(client: httpx.AsyncClient, *items: Any) -> list[dict[str, Any]]:
-    answer = await client.post("/api/v1/urls/bulk", json={"items": items})
-    assert answer.status_code == 200, answer.text
-    outcomes: list[dict[str, Any]] = answer.json()["items"]
-    assert len(outcomes) == len(items)
-    return outcomes
-
-
-def shape(outcome: dict[str, Any]) -> tuple[int, str, str | None]:
-    """Return the status, and either the link's code or the problem's code and field."""
-    if outcome["status"] == 201:
-        assert set(outcome) == {"status", "link"}
-        return 201, outcome["link"]["code"], None
-    assert set(outcome) == {"status", "problem"} and outcome["problem"]["status"] == outcome["status"]
-    return outcome["status"], outcome["problem"]["code"], outcome["problem"].get("field")
-
-
 async def test_each_item_gets_its_own_result_in_order(shortener: httpx.AsyncClient) -> None:
-    outcomes = await made(
+    outcomes = await create_in_bulk(
         shortener,
         {"url": URL, "code": "cat"},
         {"url": "ftp://example.com/"},
@@ -43,7 +25,7 @@ async def test_each_item_gets_its_own_result_in_order(shortener: httpx.AsyncClie
         {"url": URL, "idempotency_key": "\t"},
         {"url": URL, "code": "dog"},
     )
-    assert [shape(outcome) for outcome in outcomes] == [
+    assert [summarise(outcome) for outcome in outcomes] == [
         (201, "cat", None),
         (422, "INVALID_URL", "url"),
         (409, "CODE_TAKEN", "code"),
@@ -99,7 +81,7 @@ async def test_several_invalid_items_do_not_affect_the_others(shortener: httpx.A
 
 async def test_a_bulk_create_returns_the_same_link_as_a_single_create(shortener: httpx.AsyncClient) -> None:
     item = {"url": URL, "expires_at": "2030-01-01T00:00:00+05:45"}
-    [of_many] = await made(shortener, item)
+    [of_many] = await create_in_bulk(shortener, item)
     alone = (await shortener.post("/api/v1/urls", json=item)).json()
     theirs = {"id", "code", "short_url"}
     assert {name: value for name, value in of_many["link"].items() if name not in theirs} == {
@@ -109,46 +91,48 @@ async def test_a_bulk_create_returns_the_same_link_as_a_single_create(shortener:
 
 async def test_a_bulk_create_returns_the_same_problem_as_a_single_create(shortener: httpx.AsyncClient) -> None:
     for item in ({"url": "ftp://example.com/"}, {}, {"url": URL, "code": "a"}):
-        [of_many] = await made(shortener, item)
+        [of_many] = await create_in_bulk(shortener, item)
         alone = await shortener.post("/api/v1/urls", json=item)
         assert (of_many["status"], of_many["problem"]) == (alone.status_code, alone.json())
 
 
 async def test_a_repeated_request_returns_the_same_links(shortener: httpx.AsyncClient) -> None:
     items = [{"url": f"{URL}{number}", "idempotency_key": f"k{number}"} for number in range(20)]
-    assert await made(shortener, *items) == await made(shortener, *items)
+    assert await create_in_bulk(shortener, *items) == await create_in_bulk(shortener, *items)
     listed = (await shortener.get("/api/v1/urls", params={"limit": 100})).json()["items"]
     assert len(listed) == len(items)
 
 
 async def test_single_and_bulk_creates_share_idempotency_keys(shortener: httpx.AsyncClient) -> None:
     alone = await shortener.post("/api/v1/urls", json={"url": URL}, headers={"Idempotency-Key": "k"})
-    same, other = await made(
+    same, other = await create_in_bulk(
         shortener, {"url": URL, "idempotency_key": "k"}, {"url": f"{URL}2", "idempotency_key": "k"}
     )
     assert same == {"status": 201, "link": alone.json()}
-    assert shape(other) == (422, "KEY_REUSED", "idempotency_key")
+    assert summarise(other) == (422, "KEY_REUSED", "idempotency_key")
 
 
 async def test_an_expired_link_is_returned_only_for_its_idempotency_key(
     shortener: httpx.AsyncClient, clock: Clock
 ) -> None:
     item = {"url": URL, "expires_at": (clock.at + timedelta(hours=1)).isoformat(), "idempotency_key": "k"}
-    [first] = await made(shortener, item)
+    [first] = await create_in_bulk(shortener, item)
     clock.advance(days=1)
-    assert await made(shortener, item) == [first]
+    assert await create_in_bulk(shortener, item) == [first]
     alone = {name: value for name, value in item.items() if name != "idempotency_key"}
     again = await shortener.post("/api/v1/urls", json=alone, headers={"Idempotency-Key": "k"})
     assert (again.status_code, again.json()) == (201, first["link"])
-    [other] = await made(shortener, item | {"idempotency_key": "another"})
-    assert shape(other) == (422, "INVALID_PARAMETER", "expires_at")
+    [other] = await create_in_bulk(shortener, item | {"idempotency_key": "another"})
+    assert summarise(other) == (422, "INVALID_PARAMETER", "expires_at")
 
 
 async def test_the_idempotency_key_of_a_deleted_link_gets_a_410(shortener: httpx.AsyncClient) -> None:
     item = {"url": URL, "code": "cat", "idempotency_key": "k"}
-    await made(shortener, item)
+    await create_in_bulk(shortener, item)
     await shortener.delete("/api/v1/urls/cat")
-    assert [shape(outcome) for outcome in await made(shortener, item)] == [(410, "GONE", "idempotency_key")]
+    assert [summarise(outcome) for outcome in await create_in_bulk(shortener, item)] == [
+        (410, "GONE", "idempotency_key")
+    ]
 
 
 @pytest.mark.parametrize("count", [0, MAX_BULK_LINKS + 1])
@@ -160,7 +144,7 @@ async def test_a_bulk_create_must_have_1_to_1000_items(shortener: httpx.AsyncCli
 
 async def test_a_thousand_links_with_the_longest_urls_are_accepted(shortener: httpx.AsyncClient) -> None:
     items = [{"url": f"{URL}{number:04}{'a' * (2044 - len(URL))}"} for number in range(MAX_BULK_LINKS)]
-    outcomes = await made(shortener, *items)
+    outcomes = await create_in_bulk(shortener, *items)
     assert {outcome["status"] for outcome in outcomes} == {201}
     assert [outcome["link"]["original_url"] for outcome in outcomes] == [item["url"] for item in items]
 
@@ -177,13 +161,13 @@ async def test_a_body_without_a_list_of_items_is_rejected(shortener: httpx.Async
 
 
 async def test_a_link_can_have_the_code_bulk(shortener: httpx.AsyncClient) -> None:
-    await made(shortener, {"url": URL, "code": "bulk"})
+    await create_in_bulk(shortener, {"url": URL, "code": "bulk"})
     assert (await shortener.get("/api/v1/urls/bulk")).json()["code"] == "bulk"
     answer = await shortener.request("TRACE", "/api/v1/urls/bulk")
     assert (answer.status_code, answer.headers["allow"]) == (405, "DELETE, GET, HEAD, PATCH, POST, PUT")
 
 
 async def test_the_list_shows_links_that_were_created_together_in_their_order(shortener: httpx.AsyncClient) -> None:
-    await made(shortener, *({"url": f"{URL}{number}"} for number in range(20)))
+    await create_in_bulk(shortener, *({"url": f"{URL}{number}"} for number in range(20)))
     listed = (await shortener.get("/api/v1/urls")).json()["items"]
     assert [link["original_url"] for link in listed] == [f"{URL}{number}" for number in range(20)]

@@ -4,7 +4,7 @@ import html
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 from random import Random
 from typing import Any
 
@@ -12,9 +12,8 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.pages import follow, found, text_of
-from tests.web.test_activity_page import INTRUDER, NO_HOSTS, press
-from tests.web.test_people_pages import ANA, sign_in
+from tests.web.pages import ANA, follow, found, press, sign_in, text_of
+from tests.web.undo import COLLEAGUE, EVIL, GOOD, INTRUDER, NO_HOSTS, UNDO, confirm, create, preview
 from urlshortener.accounts.people import People
 from urlshortener.links import bulk_undo
 from urlshortener.links.bulk_change import BulkChange
@@ -23,37 +22,12 @@ from urlshortener.links.link import NO_CHANGE, Change, Link
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
 
-GOOD, EVIL = "https://example.com/", "https://evil.example/"
-UNDO = "/ui/activity/undo"
-COLLEAGUE = replace(INTRUDER, name="bo@example.org")
-
-
-async def create(links: Links, clock: Clock, *codes: str, by: Principal = ADMIN) -> datetime:
-    """Create links, and return a later time at which nothing has happened yet."""
-    await links.service.create_many(by, [NewLink(GOOD, code, tags=["a"]) for code in codes], NO_HOSTS)
-    clock.advance(minutes=1)
-    return clock()
-
 
 async def create_deleted(links: Links, clock: Clock, code: str) -> None:
     """Create a link that the admin deleted a minute ago."""
     await create(links, clock, code)
     await links.service.delete(ADMIN, code)
     clock.advance(minutes=1)
-
-
-async def preview(browser: httpx.AsyncClient, since: datetime, name: str = INTRUDER.name) -> httpx.Response:
-    return await browser.get(UNDO, params={"name": name, "since": since.isoformat()})
-
-
-async def confirm(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
-    """Send the form of the page, and of each page that shows the progress."""
-    while form := re.search(rf'method="post" action="({UNDO}\?[^"]*)"(.*?)</form>', page.text, re.DOTALL):
-        data: dict[str, list[str]] = {}
-        for name, value in re.findall(r'name="(\w+)" value="([^"]*)"', form[2]):
-            data.setdefault(name, []).append(html.unescape(value))
-        page = await browser.post(html.unescape(form[1]), data=data, follow_redirects=True)
-    return page
 
 
 async def live_links(links: Links, *codes: str) -> Mapping[str, Link]:

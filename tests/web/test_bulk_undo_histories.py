@@ -10,8 +10,7 @@ from typing import Any
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.test_activity_page import INTRUDER, NO_HOSTS
-from tests.web.test_bulk_undo import COLLEAGUE, EVIL, GOOD, create
+from tests.web.undo import COLLEAGUE, EVIL, GOOD, INTRUDER, NO_HOSTS, create
 from urlshortener.errors import InvalidRequest
 from urlshortener.links.bulk_undo import BulkUndo, UndoScope
 from urlshortener.links.link import NO_CHANGE, Change, Link

@@ -12,8 +12,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, RETENTION, Clock, access_event
-from tests.web.pages import figures, follow, shorten, text_of
-from tests.web.test_list_changes import hidden_fields
+from tests.web.pages import figures, follow, hidden_fields, shorten, text_of
 from urlshortener.analytics import link_groups
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive, Retention

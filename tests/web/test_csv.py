@@ -10,9 +10,8 @@ import httpx
 import pytest
 import uvicorn
 
+from tests.web.api import create_in_bulk, problem, summarise
 from tests.web.conftest import API_KEY, Clock, FakeSpool, Links, client_for, make_shortener
-from tests.web.test_bulk_creates import made, shape
-from tests.web.test_links_api import problem
 from urlshortener.errors import StoreUnavailable
 from urlshortener.server.readiness import Readiness
 from urlshortener.web import csv_export
@@ -30,7 +29,7 @@ async def test_each_row_gets_its_own_result_in_order(shortener: httpx.AsyncClien
     rows = f"url;code;expires_at\n{URL};cat;\n;dog;\n{URL};cat;\n{URL};;01.01.2000\n{URL};;soon\n{URL};owl;\n"
     answer = await send(shortener, rows)
     assert answer.status_code == 200, answer.text
-    assert [shape(outcome) for outcome in answer.json()["items"]] == [
+    assert [summarise(outcome) for outcome in answer.json()["items"]] == [
         (201, "cat", None),
         (422, "INVALID_BODY", "url"),
         (409, "CODE_TAKEN", "code"),
@@ -76,7 +75,7 @@ async def test_an_export_contains_all_links_that_match(
 ) -> None:
     monkeypatch.setattr(csv_export, "_LINKS_PER_PAGE", 3)
     items = [{"url": f"{URL}{number}", "code": f"cat{number}", "tags": ["a"]} for number in range(8)]
-    await made(shortener, *items, {"url": URL, "code": "dog"})
+    await create_in_bulk(shortener, *items, {"url": URL, "code": "dog"})
     answer = await shortener.get("/api/v1/urls.csv", params={"tag": "a"})
     assert answer.headers["content-type"] == "text/csv; charset=utf-8"
     assert answer.headers["content-disposition"] == 'attachment; filename="links.csv"'
@@ -106,7 +105,7 @@ async def test_an_exported_file_can_be_imported(shortener: httpx.AsyncClient) ->
         "forward_query": "merge",
         "forward_path": True,
     }
-    [before] = await made(shortener, item)
+    [before] = await create_in_bulk(shortener, item)
     exported = (await shortener.get("/api/v1/urls.csv")).content
     assert b",'=1+1," in exported
     [after] = (await send(shortener, exported.replace(b"-cat", b"-dog"))).json()["items"]
@@ -159,7 +158,7 @@ async def test_an_export_waits_for_the_database_and_is_never_cut_off_unnoticed(
     monkeypatch.setattr(csv_export, "_MAX_DELAY_SECONDS", 0.001)
     app = make_shortener(links, spool, clock, readiness)
     async with client_for(app) as client:
-        await made(client, *({"url": URL, "code": f"cat{number}"} for number in range(8)))
+        await create_in_bulk(client, *({"url": URL, "code": f"cat{number}"} for number in range(8)))
     monkeypatch.setattr(links.service, "list", failing_after(1, links.service.list, failures))
     received = b""
     was_cut_off = False

@@ -7,8 +7,8 @@ from pathlib import Path
 import httpx
 import pytest
 
+from tests.web.api import created
 from tests.web.conftest import FakeSpool
-from tests.web.test_links_api import created
 
 
 def _write(folder: Path, code: str, target: str) -> None:

@@ -7,9 +7,9 @@ from dataclasses import replace
 import httpx
 import pytest
 
+from tests.web.api import created
 from tests.web.conftest import Clock, Links, access_event
 from tests.web.pages import text_of
-from tests.web.test_links_api import created
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import NO_CHANGE, Change

@@ -5,8 +5,8 @@ from typing import Any
 import httpx
 import pytest
 
+from tests.web.api import created, problem
 from tests.web.conftest import API_KEY, PROXIES, Clock, FakeSpool, Links, client_for, make_shortener
-from tests.web.test_links_api import created, problem
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.server.readiness import Readiness
 from urlshortener.telemetry import REGISTRY

@@ -9,7 +9,7 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.pages import SettingsFields, follow, found, save, settings_form, shorten, text_of
-from tests.web.test_activity_page import NO_HOSTS
+from tests.web.undo import NO_HOSTS
 from urlshortener.links.link import Change
 from urlshortener.principal import ADMIN
 

@@ -14,8 +14,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links, access_event
-from tests.web.pages import created_code, follow, found, shorten, text_of
-from tests.web.test_list_changes import change, hidden_fields
+from tests.web.pages import change, created_code, follow, found, hidden_fields, shorten, text_of
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive

@@ -8,7 +8,7 @@ import pytest
 
 from tests.web.conftest import Clock, access_event
 from tests.web.pages import figures, shorten, text_of
-from tests.web.test_qr_codes import read_png, read_svg
+from tests.web.qr_reader import read_png, read_svg
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 
 GERMAN, LOCAL = "84.200.1.0", "127.0.0.0"

@@ -9,26 +9,12 @@ from uuid import UUID
 import httpx
 import pytest
 
+from tests.web.api import created, problem
 from tests.web.conftest import Clock, FakeSpool, Links, client_for, fake_links, make_shortener
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
 from urlshortener.server.readiness import Readiness
 
 TOKEN = "a-token-of-the-tests"
-
-
-async def created(client: httpx.AsyncClient, **body: Any) -> dict[str, Any]:
-    answer = await client.post("/api/v1/urls", json={"url": "https://example.com/", **body})
-    assert answer.status_code == 201, answer.text
-    return dict(answer.json())
-
-
-def problem(answer: httpx.Response) -> tuple[int, str, str | None]:
-    """Return status, code and field of a response, which must be a complete problem document."""
-    assert answer.headers["content-type"] == "application/problem+json"
-    words = answer.json()
-    assert words["type"] == "about:blank" and words["title"] and words["detail"]
-    assert words["status"] == answer.status_code
-    return answer.status_code, words["code"], words.get("field")
 
 
 async def test_creating_a_link_returns_it_as_compact_json(shortener: httpx.AsyncClient) -> None:

@@ -11,8 +11,8 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.pages import follow, found, shorten, text_of
-from tests.web.test_qr_codes import read_png
+from tests.web.pages import change, follow, found, hidden_fields, shorten, text_of
+from tests.web.qr_reader import read_png
 from urlshortener.links import service
 
 
@@ -24,17 +24,9 @@ async def campaign(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/other", code="dog")
 
 
-async def change(browser: httpx.AsyncClient, path: str = "/ui/change", **fields: str | list[str]) -> httpx.Response:
-    return await browser.post(path, data=fields)
-
-
 async def result_of(browser: httpx.AsyncClient, changed: httpx.Response) -> str:
     assert changed.status_code == 303, changed.text
     return text_of(await browser.get(changed.headers["Location"]))
-
-
-def hidden_fields(page: httpx.Response) -> dict[str, str]:
-    return dict(re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)">', page.text))
 
 
 @pytest.mark.parametrize(

@@ -12,8 +12,7 @@ from sqlalchemy import update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.pages import found, shorten, text_of
-from tests.web.test_list_changes import change, hidden_fields
+from tests.web.pages import ANA, PASSWORD, change, found, hidden_fields, shorten, sign_in, text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
@@ -21,16 +20,6 @@ from urlshortener.database.schema import memberships
 from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import ADMIN, Role, admin_of
 from urlshortener.web import limits
-
-PASSWORD = "correct horse"
-ANA = "ana@example.org"
-
-
-async def sign_in(visitor: httpx.AsyncClient, people: People, role: Role) -> None:
-    """Accept an invitation with this role."""
-    invitation = f"/ui/invitation/{await people.invite(ADMIN, ANA, role, replace_role=True)}"
-    response = await visitor.post(invitation, data={"password": PASSWORD})
-    assert (response.status_code, response.headers["Location"]) == (303, "/ui")
 
 
 @contextmanager

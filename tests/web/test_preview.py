@@ -1,8 +1,8 @@
 import httpx
 import pytest
 
+from tests.web.api import created
 from tests.web.conftest import Clock, FakeSpool
-from tests.web.test_links_api import created
 
 
 @pytest.mark.parametrize("path", ["/cat+", "/cat%2B", "/CAT+", "/cat+?x=1"])

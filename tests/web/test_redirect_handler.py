@@ -9,8 +9,8 @@ from unittest.mock import AsyncMock
 import httpx
 import pytest
 
+from tests.web.api import created, problem
 from tests.web.conftest import Clock, FakeSpool, Links, client_for, fake_links, make_shortener
-from tests.web.test_links_api import created, problem
 from urlshortener.errors import StoreUnavailable
 from urlshortener.events.spool import strict_mode
 from urlshortener.events.spool.spool import Spool

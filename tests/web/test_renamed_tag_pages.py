@@ -3,9 +3,8 @@
 import httpx
 import pytest
 
-from tests.web.pages import follow, found, shorten, text_of
-from tests.web.test_bulk_changes import tags
-from tests.web.test_list_changes import hidden_fields
+from tests.web.api import count_tags
+from tests.web.pages import follow, found, hidden_fields, shorten, text_of
 
 CAMPAIGN = {"utm_campaign": "Sale", "campaign_tag": "on"}
 
@@ -66,9 +65,9 @@ async def test_a_tag_that_was_created_with_the_api_is_renamed_and_deleted_too(
 ) -> None:
     await shortener.post("/api/v1/tags", json={"name": "spring"})
     await change_tag(browser, "spring", "rename_tag", "easter")
-    assert await tags(shortener) == {"easter": 1}
+    assert await count_tags(shortener) == {"easter": 1}
     await change_tag(browser, "easter", "delete_tag")
-    assert await tags(shortener) == {}
+    assert await count_tags(shortener) == {}
 
 
 async def test_a_new_link_leads_to_the_clicks_of_its_campaign(browser: httpx.AsyncClient) -> None:

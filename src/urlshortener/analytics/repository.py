@@ -78,7 +78,7 @@ class LinkCounts:
 
 
 class AnalyticsRepository(Protocol):
-    """Stores access counts. tests/analytics/test_repository.py runs against every back end.
+    """Stores access counts. tests/analytics/test_repository*.py run against every back end.
 
     Each `code` is the text of a link key: `cat` on the default domain, or `cat@s.example` on another domain.
     Every call ends within a few seconds and raises StoreUnavailable if the store cannot be reached.

@@ -1,0 +1,40 @@
+"""The people, links and requests in the tests of undoing what an intruder has done."""
+
+import html
+import re
+from dataclasses import replace
+from datetime import datetime
+
+import httpx
+
+from tests.web.conftest import Clock, Links
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.validation import NewLink
+from urlshortener.principal import ADMIN, Principal, Role
+
+GOOD, EVIL = "https://example.com/", "https://evil.example/"
+UNDO = "/ui/activity/undo"
+INTRUDER = Principal("key ci", Role.EDITOR)
+COLLEAGUE = replace(INTRUDER, name="bo@example.org")
+NO_HOSTS = OwnHosts((), ())
+
+
+async def create(links: Links, clock: Clock, *codes: str, by: Principal = ADMIN) -> datetime:
+    """Create links, and return a later time at which nothing has happened yet."""
+    await links.service.create_many(by, [NewLink(GOOD, code, tags=["a"]) for code in codes], NO_HOSTS)
+    clock.advance(minutes=1)
+    return clock()
+
+
+async def preview(browser: httpx.AsyncClient, since: datetime, name: str = INTRUDER.name) -> httpx.Response:
+    return await browser.get(UNDO, params={"name": name, "since": since.isoformat()})
+
+
+async def confirm(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
+    """Send the form of the page, and of each page that shows the progress."""
+    while form := re.search(rf'method="post" action="({UNDO}\?[^"]*)"(.*?)</form>', page.text, re.DOTALL):
+        data: dict[str, list[str]] = {}
+        for name, value in re.findall(r'name="(\w+)" value="([^"]*)"', form[2]):
+            data.setdefault(name, []).append(html.unescape(value))
+        page = await browser.post(html.unescape(form[1]), data=data, follow_redirects=True)
+    return page
