@@ -90,6 +90,17 @@ def test_the_form_for_undoing_a_change_can_be_left_without_a_question(chromium: 
         expect(page.get_by_role("heading", level=1, name="Activity")).to_be_visible()
 
 
+def test_adding_a_tag_keeps_a_saved_tag_with_a_japanese_comma(chromium: Browser, system: System) -> None:
+    code = create_link(system, tags=["春、夏"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
+        page.get_by_label("Tags", exact=True).press_sequentially("a、b,")
+        page.get_by_role("button", name="Save", exact=True).click()
+        expect(page.locator("#saved")).to_be_visible()
+        expect(page.locator(".tag-field .tag")).to_have_text(["a", "b", "春、夏"])
+
+
 def test_phones_show_less_common_periods_on_request(chromium: Browser, system: System) -> None:
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)

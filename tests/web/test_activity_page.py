@@ -3,14 +3,26 @@
 import html
 import re
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock, Links
-from tests.web.pages import ANA, follow, found, hidden_fields, press, save, settings_form, shorten, sign_in, text_of
+from tests.web.pages import (
+    ANA,
+    SettingsFields,
+    follow,
+    found,
+    hidden_fields,
+    press,
+    save,
+    settings_form,
+    shorten,
+    sign_in,
+    text_of,
+)
 from tests.web.undo import INTRUDER, NO_HOSTS
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
@@ -356,27 +368,52 @@ async def test_undoing_a_whole_change_also_restores_the_target_after_expiry(
     assert (link.target, link.title, link.expired_url) == ("https://good.example/", "Cat", GOOD_END)
 
 
-async def test_undoing_a_whole_change_keeps_the_seconds_of_a_restored_date(
-    browser: httpx.AsyncClient, links: Links, clock: Clock
-) -> None:
-    end = (clock.at + timedelta(days=1)).replace(hour=23, minute=59, second=59, microsecond=0)
+async def undo_page(browser: httpx.AsyncClient, links: Links, end: datetime | None, **changed: Any) -> str:
+    """Let an intruder change the target and other fields of a link. Return the URL of the form that undoes this."""
     await links.service.create(INTRUDER, NewLink("https://good.example/", "cat", end), NO_HOSTS)
-    await links.service.update(INTRUDER, "cat", Change("https://evil.example/", expires_at=None), NO_HOSTS)
-    query = httpx.URL(follow(await browser.get("/ui/activity"), "Review and undo the whole change…")).params
-    await browser.post("/ui/links/cat", data=await settings_form(browser, "cat", **query))
+    await links.service.update(INTRUDER, "cat", Change("https://evil.example/", **changed), NO_HOSTS)
+    return follow(await browser.get("/ui/activity"), "Review and undo the whole change…")
+
+
+@pytest.mark.parametrize(
+    "end",
+    [
+        datetime(2030, 1, 1, 23, 59, 59, 999_000, tzinfo=UTC),
+        datetime(2027, 10, 31, 1, 30, tzinfo=UTC),  # the second 02:30 of this day in Berlin
+    ],
+)
+async def test_undoing_a_whole_change_restores_the_exact_expiry_time(
+    browser: httpx.AsyncClient, links: Links, end: datetime
+) -> None:
+    browser.cookies.set("timezone", "Europe/Berlin")
+    page = await browser.get(await undo_page(browser, links, end, expires_at=None))
+    assert "has passed" not in text_of(page)
+    await browser.post("/ui/links/cat", data=SettingsFields(page.text).fields)
     assert (await links.service.get(ADMIN, "cat")).expires_at == end
 
 
-async def test_the_form_for_undoing_a_whole_change_shows_an_expiry_date_that_has_passed(
-    browser: httpx.AsyncClient, links: Links, clock: Clock
+@pytest.mark.parametrize("typed", [{"expires_at": ""}, {"remove_dates": "on"}])
+async def test_the_form_for_undoing_a_whole_change_explains_an_expiry_date_that_has_passed(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, typed: dict[str, str]
 ) -> None:
     end = clock.at + timedelta(hours=1)
-    await links.service.create(INTRUDER, NewLink("https://good.example/", "cat", end), NO_HOSTS)
-    await links.service.update(INTRUDER, "cat", Change("https://evil.example/", expires_at=None), NO_HOSTS)
+    url = await undo_page(browser, links, end, expires_at=None)
     clock.advance(hours=2)
-    query = httpx.URL(follow(await browser.get("/ui/activity"), "Review and undo the whole change…")).params
-    form = await settings_form(browser, "cat", **query)
+    page = await browser.get(url)
+    form = SettingsFields(page.text).fields
     assert (form["expires_at"], form["expires_at_time"]) == (f"{end:%F}", f"{end:%H:%M}")
+    assert "This expiry date has passed." in text_of(page)
+    await browser.post("/ui/links/cat", data=form | typed)
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.target, link.expires_at) == ("https://good.example/", None)
+
+
+async def test_the_form_for_undoing_a_whole_change_opens_the_sections_that_it_clears(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    url = await undo_page(browser, links, None, expires_at=clock.at + timedelta(days=1), forward_path=True)
+    opened = re.findall(r"<details open>\s*<summary>(.*?)<", (await browser.get(url)).text)
+    assert opened == ["Start and expiry dates", "Pass on parameters and subpages"]
 
 
 async def test_the_row_of_a_creation_marks_the_target_only_if_it_has_changed(browser: httpx.AsyncClient) -> None:

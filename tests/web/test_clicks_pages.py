@@ -392,9 +392,12 @@ async def test_a_period_includes_the_clicks_that_are_too_old_for_the_graph(
         assert "The graph has no clicks before" in text_of(page)
         table = await browser.get(f"{path}?from=2025-03-01&to={last_day}&csv=clicks")
         assert "2025-03-10" not in table.text, "a deleted count must not appear as 0"
+        assert ("csv=clicks" in page.text) == table.is_success == (last_day == "2026-11-23")
         filtered = await browser.get(f"{path}?from=2025-03-01&to={last_day}&source=Google")
         assert figures(filtered)["Clicks by people"] == "5"
         assert "The graph has no clicks before Sep 1, 2026" in text_of(filtered)
+    table = await browser.get(f"{path}?from=2025-03-01&to=2026-11-23&source=Google&csv=clicks")
+    assert table.headers["Content-Disposition"].endswith("_2026-09-01_2026-11-23.csv")
     assert "The graph has no clicks before" not in text_of(await browser.get(path))
 
 

@@ -16,6 +16,7 @@ from tests.web.pages import found, shorten, text_of
 from urlshortener.errors import StoreUnavailable, TooManyRequests
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
+from urlshortener.principal import ADMIN
 from urlshortener.web.limits import RequestLimits
 
 TABLE = "url\tcode\ttitle\ttags\nhttps://example.com/a\tant\tAn ant\tsale, mail\nexample.com/b\t\tA bee\t\n"
@@ -66,6 +67,12 @@ async def test_links_are_created_from_pasted_cells_in_their_order(browser: httpx
     assert f"http://s.example/{bee}" in page.text
     assert "sale" in (await browser.get("/ui/links/ant")).text
     assert "https://example.com/b" in (await browser.get(f"/ui/links/{bee}")).text
+
+
+async def test_line_breaks_in_a_cell_are_kept(browser: httpx.AsyncClient, links: Links) -> None:
+    page = await check(browser, "url,code,note\nexample.com,ant,one")
+    await send(browser, corrected(page, "one", "one\r\ntwo"))
+    assert (await links.service.get(ADMIN, "ant")).note == "one\ntwo"
 
 
 async def test_submitting_a_table_again_creates_nothing_twice(browser: httpx.AsyncClient) -> None:

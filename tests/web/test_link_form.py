@@ -11,6 +11,7 @@ from tests.web.conftest import Clock, Links
 from tests.web.pages import SettingsFields, follow, found, save, settings_form, shorten, text_of
 from tests.web.undo import NO_HOSTS
 from urlshortener.links.link import Change
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
 
 CAMPAIGN = "utm_source=poster&utm_campaign=a+%26+b/c"
@@ -120,6 +121,42 @@ async def test_a_typed_date_is_kept_when_the_others_are_removed(browser: httpx.A
     await save(browser, "cat", remove_dates="on", starts_at="2030-01-01")
     link = await links.service.get(ADMIN, "cat")
     assert (link.starts_at, link.expires_at) == (datetime(2030, 1, 1, tzinfo=UTC), None)
+
+
+async def test_a_similar_link_expires_at_the_same_time(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", expires_at="2030-01-15", expires_at_time="08:00")
+    page = await browser.get("/ui?like=cat")
+    fields = dict(re.findall(r'name="(expires_at\w*)"[^>]* value="([^"]*)"', page.text))
+    await shorten(browser, "https://example.com/", code="dog", **fields)
+    assert (await links.service.get(ADMIN, "dog")).expires_at == datetime(2030, 1, 15, 8, tzinfo=UTC)
+    await shorten(browser, "https://example.com/", code="elk", **{**fields, "expires_at": ""})
+    assert (await links.service.get(ADMIN, "elk")).expires_at is None
+
+
+@pytest.mark.parametrize("name", ["starts_at", "expires_at"])
+async def test_a_year_with_two_digits_is_an_error(browser: httpx.AsyncClient, links: Links, name: str) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    assert "Enter the year with four digits" in text_of(await save(browser, "cat", **{name: "0027-03-01"}))
+    assert (await links.service.get(ADMIN, "cat")).version == 1
+
+
+@pytest.mark.parametrize("exact", ["soon", "0001-01-01T00:00+14:00", "9999-12-31T23:59-12:00", "2030-01-01", "\x00"])
+async def test_a_forged_exact_time_does_not_replace_the_typed_one(
+    browser: httpx.AsyncClient, links: Links, exact: str
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", expires_at="2030-01-15", expires_at_exact=exact)
+    assert (await links.service.get(ADMIN, "cat")).expires_at == datetime(2030, 1, 16, tzinfo=UTC)
+
+
+@pytest.mark.parametrize("typed", [{"tags": "春、夏, 秋、冬"}, {"typed_tag": "秋、冬"}])
+async def test_a_saved_tag_with_a_japanese_comma_is_not_split(
+    browser: httpx.AsyncClient, links: Links, typed: dict[str, str]
+) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat", tags=["春、夏"]), NO_HOSTS)
+    await save(browser, "cat", **typed)
+    assert set((await links.service.get(ADMIN, "cat")).tags) == {"春、夏", "秋", "冬"}
 
 
 async def test_a_similar_link_has_the_same_last_day_unless_it_has_passed(

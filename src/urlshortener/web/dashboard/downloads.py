@@ -23,13 +23,16 @@ _CSV_FORMATS = {"hour": "%Y-%m-%d %H:%M", "day": "%Y-%m-%d", "month": "%Y-%m"}
 def download_clicks(clicks: Clicks | None, view: View, name: str, content: str, reader_zone: tzinfo) -> Response:
     """Return the graph (`clicks`) or the breakdown by a dimension as CSV. The name of the file begins with `name`.
 
-    Raises NotFound for other content, and Unavailable if `clicks` is None.
+    Raises NotFound for other content or a period without a graph, and Unavailable if `clicks` is None.
     """
     if clicks is None:
         raise Unavailable(Message("The counts cannot be read at the moment."))
-    columns = [content, "clicks"]
+    columns, period = [content, "clicks"], clicks.period
     if content == "clicks":
         rows = _graph_rows(clicks, reader_zone)
+        if not rows:
+            raise NotFound(Message("There is no such table."))
+        period = Period(clicks.series_start or period.start, period.end)
     elif content in DIMENSIONS:
         counts = {**clicks.breakdown.clicks[content], "other": clicks.breakdown.other[content]}
         rows = [{content: value, "clicks": count} for value, count in counts.items() if count]
@@ -39,7 +42,7 @@ def download_clicks(clicks: Clicks | None, view: View, name: str, content: str, 
     else:
         raise NotFound(Message("There is no such table."))
     parts = [name, *(view.value if view.value and content == "clicks" else ()), content]
-    return csv_download(to_csv({"items": rows}, columns), parts, clicks.period)
+    return csv_download(to_csv({"items": rows}, columns), parts, period)
 
 
 def csv_download(table: str, name_parts: Sequence[str], period: Period | None) -> Response:

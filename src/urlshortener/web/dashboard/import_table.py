@@ -106,7 +106,7 @@ class LinkTable:
         """Read the fields of the table on the page, and use unknown columns as chosen there. Raises InvalidBody."""
         form = defaultdict(list)
         for name, text in fields:
-            form[name].append(text.strip())
+            form[name].append(text.strip().replace("\r\n", "\n"))  # browsers send each line break as CRLF
         rest = _unpack("".join(form["rest"]))
         cells = {name: column for name in COLUMNS if (column := form[name] + rest.cells.get(name, []))}
         pairs = itertools.zip_longest(map(_read_column, form["unused"]), rest.unused, fillvalue=())

@@ -3,10 +3,9 @@
 import re
 import unicodedata
 from collections.abc import Callable, Collection, Mapping
-from datetime import datetime, time, timedelta, tzinfo
+from datetime import datetime, tzinfo
 from typing import Any
 
-from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidCode, InvalidRequest
 from urlshortener.links.codes import check_new_code
 from urlshortener.links.link import IF_NONE, MERGE, NEVER, Change, Link
@@ -14,6 +13,7 @@ from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
+from urlshortener.web.dashboard.date_fields import exact_time, is_typed, read_time, time_fields
 from urlshortener.web.dashboard.utm_parameters import (
     PARAMETERS,
     add_parameters,
@@ -48,6 +48,7 @@ NEW_LINK_FIELDS = (
     "tags",
     "note",
     "expires_at",
+    "expires_at_time",
     "expired_url",
     "reuse",
     *_TAG_CHECKBOXES,
@@ -58,8 +59,15 @@ EMPTY_FORM = {"campaign_tag": "on"}
 
 def with_typed_tag(form: Mapping[str, str]) -> dict[str, str]:
     """Append the field `typed_tag` to `tags`. script.js uses it for text that was not confirmed with Enter."""
-    typed = form.get("typed_tag")
-    return {**form, "tags": ", ".join(split_tags(f"{form.get('tags', '')},{typed}"))} if typed else dict(form)
+    typed = split_tags(form.get("typed_tag", ""))
+    return {**form, "tags": ", ".join([*_read_tags(form), *typed])} if typed else dict(form)
+
+
+def _read_tags(form: Mapping[str, str]) -> list[str]:
+    """Split the field `tags`. A saved tag is not split, although the API allows Japanese commas in it."""
+    saved = form.get("shown_tags", "").split(", ")
+    parts = filter(None, map(str.strip, form.get("tags", "").split(",")))
+    return [tag for part in parts for tag in ([part] if part in saved else split_tags(part))]
 
 
 def read_new_link(form: Mapping[str, str], renamed: Mapping[str, str]) -> NewLink:
@@ -73,7 +81,7 @@ def read_new_link(form: Mapping[str, str], renamed: Mapping[str, str]) -> NewLin
         title=form.get("title"),
         note=form.get("note"),
         tags=_tags_of(form, renamed),
-        expires_at=_read_time(form, "expires_at"),
+        expires_at=read_time(form, "expires_at"),
         expired_url=with_scheme(form.get("expired_url", "")) or None,
         reuse=bool(form.get("reuse")),
     )
@@ -100,7 +108,7 @@ def _tags_of(form: Mapping[str, str], renamed: Mapping[str, str]) -> list[str]:
 
     If the previous name of a tag was typed, the user wants that name again, so the new one is not added.
     """
-    typed = split_tags(form.get("tags", ""))
+    typed = _read_tags(form)
     chosen = parameter_tags({name: form.get(name, "") for box, name in _TAG_CHECKBOXES.items() if form.get(box)})
     return [*typed, *(renamed.get(tag, tag) for tag in chosen.difference(map(_as_tag, typed)))]
 
@@ -132,7 +140,7 @@ def similar_link_form(link: Link, renamed: Mapping[str, str], zone: tzinfo, now:
     end = link.expires_at if link.expires_at and link.expires_at > now else None
     return {
         "url": url,
-        "expires_at": _time_fields("expires_at", end, zone)["expires_at"],
+        **time_fields("expires_at", end, zone),
         "expired_url": (end and link.expired_url) or "",
         "title": "" if source and _has_word(title, source) else title,
         "note": " ".join((link.note or "").splitlines()),
@@ -166,7 +174,8 @@ def restoring_form(link: Link, earlier: Link, zone: tzinfo) -> dict[str, str]:
 
 
 def _with_hidden_fields(fields: Mapping[str, str], saved: Mapping[str, str], zone: tzinfo) -> dict[str, str]:
-    return {**fields, **{f"shown_{name}": value for name, value in saved.items()}, "zone": str(zone)}
+    shown = {f"shown_{name}": value for name, value in saved.items() if not name.endswith("_exact")}
+    return {**fields, **shown, "zone": str(zone)}
 
 
 def _settings_fields(link: Link, zone: tzinfo, url: str, parameters: Mapping[str, str]) -> dict[str, str]:
@@ -177,8 +186,8 @@ def _settings_fields(link: Link, zone: tzinfo, url: str, parameters: Mapping[str
         "tags": ", ".join(link.tags),
         "note": link.note or "",
         "enabled": "on" if link.enabled else "",
-        **_time_fields("starts_at", link.starts_at, zone),
-        **_time_fields("expires_at", link.expires_at, zone),
+        **time_fields("starts_at", link.starts_at, zone),
+        **time_fields("expires_at", link.expires_at, zone),
         "expired_url": link.expired_url or "",
         "forward_query": link.forward_query,
         "forward_path": "on" if link.forward_path else "",
@@ -189,7 +198,7 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
     """Return what was changed in the form for a link. Raises InvalidRequest."""
     readers: dict[str, Callable[[str], Any]] = {
         "title": str,
-        "tags": split_tags,
+        "tags": lambda _: _read_tags(form),
         "note": lambda text: text.replace("\r\n", "\n"),
         "enabled": bool,
         "expired_url": lambda text: with_scheme(text) or None,
@@ -198,13 +207,20 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
     }
     values = {name: read(form.get(name, "")) for name, read in readers.items() if _is_edited(form, name)}
     for name in ("starts_at", "expires_at"):
-        if form.get("remove_dates") and not _is_edited(form, name):  # a newly typed date is kept
+        if form.get("remove_dates") and not is_typed(form, name):
             values[name] = None
         elif _is_edited(form, name) or _is_edited(form, f"{name}_time"):
-            values[name] = _read_time(form, name)
+            values[name] = read_time(form, name)
     if any(_is_edited(form, name) for name in ("url", *PARAMETERS)):
         values["target"] = _read_target(form, link.target)
     return Change(**values)
+
+
+def has_past_end(form: Mapping[str, str], now: datetime) -> bool:
+    """Whether a form suggests an expiry date that has passed, and so cannot be saved."""
+    end = exact_time(form, "expires_at")
+    is_new = _is_edited(form, "expires_at") or _is_edited(form, "expires_at_time")
+    return is_new and end is not None and end <= now and not is_typed(form, "expires_at")
 
 
 def _read_target(form: Mapping[str, str], target: str) -> str:
@@ -252,26 +268,3 @@ def with_scheme(text: str) -> str:
 
 def _is_edited(form: Mapping[str, str], name: str) -> bool:
     return form.get(name, "") != form.get(f"shown_{name}", "")
-
-
-def _time_fields(name: str, at: datetime | None, zone: tzinfo) -> dict[str, str]:
-    """Return the fields for a date and a time of day. An end at midnight appears as its last day, without a time."""
-    if at is None:
-        return {name: "", f"{name}_time": ""}
-    local = at.astimezone(zone)
-    if local.time() != time():
-        return {name: local.date().isoformat(), f"{name}_time": f"{local:%H:%M:%S}".removesuffix(":00")}
-    day = local.date() - timedelta(days=1) if name == "expires_at" else local.date()
-    return {name: day.isoformat(), f"{name}_time": ""}
-
-
-def _read_time(form: Mapping[str, str], name: str) -> datetime | None:
-    """Read the fields of `_time_fields`. Without a time of day, the whole day is included. Raises InvalidRequest."""
-    day, time_of_day = form.get(name, ""), form.get(f"{name}_time", "")
-    has_new_time = time_of_day and _is_edited(form, f"{name}_time")
-    if not day and not has_new_time:  # clearing the date is enough to remove a start or an end
-        return None
-    try:
-        return parse_time(f"{day} {time_of_day}", parse_zone(form.get("zone", "UTC")), is_end=name == "expires_at")
-    except ValueError:
-        raise InvalidBody(Message("%(field)s is missing or invalid.", field=name), name) from None

@@ -29,6 +29,7 @@ from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_form import (
     FORWARD_QUERY_LABELS,
     error_messages,
+    has_past_end,
     read_changes,
     restoring_form,
     settings_form,
@@ -178,6 +179,7 @@ class LinkPages:
             "form_url": _settings_url(self._view(request, link), request),
             "activity_name": request.query_params.get("activity"),
             "is_undo": "undo" in request.query_params,
+            "has_past_end": has_past_end(form, self._now()),
             "is_saved": "saved" in request.query_params,
             "parameters": PARAMETERS,
             "has_campaign": any(form.get(name) or form.get(f"shown_{name}") for name in PARAMETERS),

@@ -422,7 +422,8 @@ document.addEventListener("htmx:afterSettle", (event) => {
 const COMMA = /[,、､，]/;
 const splitTags = (text) => text.split(COMMA).map((tag) => tag.trim().toLowerCase().replace(/\s+/g, " ")).filter(Boolean);
 const tagField = () => document.getElementById("tags");
-const chosenTags = () => splitTags(tagField().nextElementSibling.value);
+const isSavedTag = (tag) => tagField().form.elements.shown_tags?.value.split(", ").includes(tag); // it may contain a Japanese comma
+const chosenTags = () => tagField().nextElementSibling.value.split(", ").flatMap((part) => (part && isSavedTag(part) ? part : splitTags(part)));
 const shownTags = () => [...new Set([...chosenTags(), ...campaignTags().map(([tag]) => tag)])];
 
 function setTags(tags) {
