@@ -135,6 +135,15 @@ async def test_every_row_shows_its_error_and_nothing_is_created_until_all_are_co
     assert codes_in(await browser.get(created.headers["Location"])) == ["lynx", "dog", "wolf", "owl", "emu"]
 
 
+async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/first", code="cat")
+    await shorten(browser, "https://example.com/", code="dog")
+    await browser.post("/ui/links/dog", data={"delete": "yes"})
+    text = text_of(await check(browser, "url,code\nexample.com/1,cat\nexample.com/2,dog"))
+    assert "/cat already leads to https://example.com/first" in text
+    assert "/dog was deleted, but is still reserved" in text
+
+
 async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code\nhttps://example.com/,cat\nno address,dog")
     assert "Create only the 1 link without errors" in text_of(page)

@@ -11,7 +11,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import Gone, InvalidRequest, KeyReused, NotFound, TooManyRequests, Unavailable
+from urlshortener.errors import CodeTaken, Gone, InvalidRequest, KeyReused, NotFound, TooManyRequests, Unavailable
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
@@ -29,7 +29,7 @@ from urlshortener.web.dashboard.import_table import (
     LinkTable,
 )
 from urlshortener.web.dashboard.link_counts import ExportedClicks
-from urlshortener.web.dashboard.link_form import error_messages
+from urlshortener.web.dashboard.link_form import error_messages, taken_code_error
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
@@ -212,7 +212,10 @@ class ImportPages:
         """Return the errors of the rows in the first part, by their position."""
         new, errors = await _read_rows(request, table)
         found = await self._links.check_many(principal, list(new.values()), self._public_url.own_hosts(request.scope))
-        return errors | {position: error for position, error in zip(new, found, strict=True) if error is not None}
+        errors |= {position: error for position, error in zip(new, found, strict=True) if error is not None}
+        taken = {position: error.taken for position, error in errors.items() if isinstance(error, CodeTaken)}
+        links = await self._links.get_many(principal, list(taken.values()))
+        return errors | {position: taken_code_error(links[code]) for position, code in taken.items() if code in links}
 
     async def _create_rows(
         self, request: Request, principal: Principal, table: LinkTable, key_prefix: str, known: Mapping[int, object]

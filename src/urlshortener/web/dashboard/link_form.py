@@ -14,6 +14,7 @@ from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard.date_fields import exact_time, is_typed, read_time, time_fields
+from urlshortener.web.dashboard.render import truncate
 from urlshortener.web.dashboard.utm_parameters import (
     PARAMETERS,
     add_parameters,
@@ -25,6 +26,7 @@ from urlshortener.web.translation import translate
 
 _QUOTES = "<>\"'“”„‘’"
 _BEGINS_WITH_HOST = re.compile(r"[\w-]+(\.[\w-]+)+(:\d+)?([/?#]|$)")
+_MAX_URL_LENGTH = 80  # in an error message
 _LABELS = {
     "url": Message("The URL"),
     "code": Message("The code"),
@@ -248,6 +250,17 @@ def error_message(error: InvalidRequest) -> str:
     text = translate(error.message, field=_LABELS.get(field, field))
     name, _, rest = text.partition(" ")
     return f"{_LABELS[name]} {rest.replace('expires_at', 'the expiry date')}" if name in _LABELS else text
+
+
+def taken_code_error(link: Link) -> InvalidRequest:
+    """Return an error that says which link has the requested code."""
+    if link.is_deleted:
+        text = Message(
+            "The short link /%(code)s was deleted, but is still reserved. Restore it or choose another.", code=link.code
+        )
+        return InvalidRequest(text, "code")
+    url = truncate(link.target, _MAX_URL_LENGTH)
+    return InvalidRequest(Message("The short link /%(code)s already leads to %(url)s", code=link.code, url=url), "code")
 
 
 def read_end(text: str, zone: tzinfo) -> datetime:

@@ -14,7 +14,7 @@ from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
 from urlshortener.link_key import domain_of, is_link_key
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.selection import ALL, DELETED, LinkFilter, LinkPage
+from urlshortener.links.selection import ALL, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.links.validation import REUSE_FIELDS, NewLink
@@ -34,6 +34,7 @@ from urlshortener.web.dashboard.link_form import (
     read_new_link,
     similar_link_form,
     suggest_code,
+    taken_code_error,
     target_of,
     with_typed_tag,
 )
@@ -51,7 +52,6 @@ from urlshortener.web.dashboard.render import (
     reader_zone,
     redirect,
     render,
-    truncate,
 )
 from urlshortener.web.dashboard.utm_parameters import (
     PARAMETERS,
@@ -64,7 +64,6 @@ from urlshortener.web.public_url import PublicUrl
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
 _MAX_NAMED_LINKS = 3  # in a message
-_MAX_URL_LENGTH = 80  # in an error message
 
 
 class ListPages:
@@ -148,19 +147,11 @@ class ListPages:
 
     async def _explain_taken(self, principal: Principal, error: CodeTaken) -> InvalidRequest:
         """Say which link has the code. If it is purged or belongs to another space, return the error unchanged."""
-        code = error.taken
         with suppress(NotFound, Unavailable):
-            url = truncate((await self._links.get(principal, code)).target, _MAX_URL_LENGTH)
-            return InvalidRequest(
-                Message("The short link /%(code)s already leads to %(url)s", code=code, url=url), "code"
-            )
+            return taken_code_error(await self._links.get(principal, error.taken))
         with suppress(Unavailable):
-            if await self._links.count(principal, LinkFilter(codes=(code,), state=DELETED), 1):
-                text = Message(
-                    "The short link /%(code)s was deleted, but is still reserved. Restore it or choose another.",
-                    code=code,
-                )
-                return InvalidRequest(text, "code")
+            if deleted := (await self._links.get_many(principal, [error.taken])).get(error.taken):
+                return taken_code_error(deleted)
         return error
 
     async def download(self, request: Request, principal: Principal) -> Response:
