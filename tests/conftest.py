@@ -21,7 +21,7 @@ from tests.local_servers.rabbitmq import Rabbitmq
 from tests.local_servers.redis import Redis, RedisSentinel
 from tests.local_servers.server import ServerMissing
 
-# Failed assertions in the shared modules of these packages show their values too.
+# Let pytest show the values of failed assertions in shared modules too.
 pytest.register_assert_rewrite("tests.analytics", "tests.end_to_end", "tests.events", "tests.web")
 
 

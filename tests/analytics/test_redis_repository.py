@@ -1,6 +1,6 @@
 """Counts in Redis: replication, failover, the function library, and when data is deleted.
 
-test_repository.py tests the counts themselves.
+test_repository*.py test the counts themselves.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Counts in SQLite: durability, versions of the file, and when data is deleted. test_repository.py tests the counts."""
+"""Counts in SQLite: durability, versions of the file, and when data is deleted. test_repository*.py test the counts."""
 
 import asyncio
 import os

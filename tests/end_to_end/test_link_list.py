@@ -413,6 +413,10 @@ def test_a_phone_shows_the_title_beside_the_code_and_the_target_below(chromium: 
         page.get_by_role("button", name="More actions").click()
         page.get_by_role("button", name="Disable", exact=True).click()
         expect(page.locator(".links .tag:visible")).to_have_text(["two lines"])  # only changed links show their tags
+        page.get_by_role("searchbox").fill("open day")
+        expect(page.locator("#links")).to_have_attribute("data-view", re.compile("q=open"))
+        assert page.locator(".links .title").evaluate("(title) => title.scrollWidth <= title.clientWidth")
+        expect(page.locator(".links .target")).to_be_visible()
 
 
 def test_export_is_disabled_while_a_search_has_no_results(chromium: Browser, system: System) -> None:

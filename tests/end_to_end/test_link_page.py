@@ -70,7 +70,7 @@ def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, 
         expect(field).to_have_value(TARGET)
         page.get_by_role("link", name="History").click()
         restore.click()
-        page.get_by_role("button", name="Save").click()
+        page.get_by_role("button", name="Save").first.click()
         expect(page.get_by_text("leads to https://old.example/", exact=True)).to_be_visible()
         field.fill("https://typo.example/")
         page.once("dialog", lambda question: question.accept())
@@ -96,9 +96,24 @@ def test_adding_a_tag_keeps_a_saved_tag_with_a_japanese_comma(chromium: Browser,
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
         page.get_by_label("Tags", exact=True).press_sequentially("a、b,")
-        page.get_by_role("button", name="Save", exact=True).click()
+        page.get_by_role("button", name="Save").last.click()
         expect(page.locator("#saved")).to_be_visible()
         expect(page.locator(".tag-field .tag")).to_have_text(["a", "b", "春、夏"])
+        page.goto(f"{pages_of(system)}/ui?like={code}")
+        page.get_by_role("button", name="Shorten").last.click()
+        expect(page.locator(".created .tag")).to_have_text(["a", "b", "春、夏"])
+
+
+def test_a_similar_link_keeps_its_expiry_time_when_the_page_is_replaced(chromium: Browser, system: System) -> None:
+    code = create_link(system, expires_at="2090-01-15T07:00:30Z")
+    with new_page(chromium, timezone_id="UTC") as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?like={code}")
+        page.get_by_role("navigation", name="Pages").get_by_role("link", name="Links").click()
+        expect(page.get_by_text("The fields are filled in")).to_be_hidden()
+        expect(page.get_by_label("Expiry time")).to_have_value("07:00:30")
+        page.get_by_role("button", name="Shorten").last.click()
+        expect(page.locator(".created")).to_contain_text("until Jan 15, 2090, 07:00")
 
 
 def test_phones_show_less_common_periods_on_request(chromium: Browser, system: System) -> None:

@@ -386,7 +386,7 @@ async def test_undoing_a_whole_change_restores_the_exact_expiry_time(
     browser: httpx.AsyncClient, links: Links, end: datetime
 ) -> None:
     browser.cookies.set("timezone", "Europe/Berlin")
-    page = await browser.get(await undo_page(browser, links, end, expires_at=None))
+    page = await browser.get(await undo_page(browser, links, end, expires_at=end - timedelta(hours=1)))
     assert "has passed" not in text_of(page)
     await browser.post("/ui/links/cat", data=SettingsFields(page.text).fields)
     assert (await links.service.get(ADMIN, "cat")).expires_at == end

@@ -106,6 +106,12 @@ async def test_an_invalid_last_day_stays_in_the_form(browser: httpx.AsyncClient,
     assert re.search(f'name="expires_at"[^>]*aria-invalid="true"[^>]*value="{day}"', page.text)
 
 
+async def test_the_error_about_a_time_without_a_date_is_visible(browser: httpx.AsyncClient) -> None:
+    page = await shorten(browser, "https://example.com/", expires_at_time="12:00")
+    assert "The expiry date is missing or invalid." in text_of(page)
+    assert re.search(r"<details open>\s*<summary>Title, tags, expiry", page.text)
+
+
 async def test_one_checkbox_removes_the_start_and_the_end(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", starts_at="2030-01-01", starts_at_time="10:00", expires_at="2030-01-15")
@@ -231,6 +237,21 @@ async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(
     assert "This link has expired." in text_of(await browser.post("/ui", data={"replaces": "bags", "code": "sacks"}))
 
 
+async def test_a_new_link_is_deleted_when_it_gets_another_name(browser: httpx.AsyncClient, clock: Clock) -> None:
+    await shorten(browser, "https://example.com/", code="bgas")
+    checked = 'name="delete_old" type="checkbox" checked'
+    assert checked in (await browser.get("/ui?rename=bgas")).text
+    clock.advance(minutes=2)
+    assert checked not in (await browser.get("/ui?rename=bgas")).text
+
+    form = {"replaces": "bgas", "delete_old": "on"}
+    assert checked in (await browser.post("/ui", data={**form, "code": "not valid"})).text
+    assert await found(browser) == ["bgas"]
+    page = await browser.post("/ui", data={**form, "code": "bags"}, follow_redirects=True)
+    assert "Deleted /bgas. Undo" in text_of(page)
+    assert await found(browser) == ["bags"]
+
+
 async def test_a_similar_link_keeps_the_target_after_expiry(browser: httpx.AsyncClient, clock: Clock) -> None:
     await shorten(browser, "https://example.com/", code="cat", expires_at="2030-01-15", expired_url="example.org/shop")
     for path in ("/ui?created=cat", "/ui/links/cat"):
@@ -242,6 +263,7 @@ async def test_a_similar_link_keeps_the_target_after_expiry(browser: httpx.Async
 async def test_the_form_for_a_similar_link_opens_one_section(
     browser: httpx.AsyncClient, query: str, opened: str
 ) -> None:
-    await shorten(browser, f"https://example.com/{query}", code="cat", title="Cat")
+    await shorten(browser, f"https://example.com/{query}", code="cat", title="Cat", expires_at="2030-01-15")
     page = await browser.get("/ui?like=cat")
+    assert ("Valid until: Jan 15, 2030" in text_of(page)) == bool(query), "a closed section must not hide the date"
     assert re.findall(r"<details[^>]* open>\s*<summary>([^<]*)", page.text) == [opened]

@@ -1,4 +1,4 @@
-"""Translates between a time and its form fields: a date, a time of day, and a hidden field with the exact time."""
+"""Converts between a time and its form fields: a date, a time of day, and a hidden field with the exact time."""
 
 from collections.abc import Mapping
 from datetime import UTC, datetime, time, timedelta, tzinfo
@@ -15,7 +15,7 @@ _MIN_YEAR = 1900  # browsers turn a typed 27 into the year 0027
 def time_fields(name: str, at: datetime | None, zone: tzinfo) -> dict[str, str]:
     """Return the fields for a date and a time of day. An end at midnight appears as its last day, without a time.
 
-    The hidden field is needed because a time of day occurs twice when the clocks are turned back.
+    The hidden field keeps fractions of a second, and identifies a time that occurs twice when the clocks go back.
     """
     if at is None:
         return {name: "", f"{name}_time": "", f"{name}_exact": ""}
@@ -27,14 +27,14 @@ def time_fields(name: str, at: datetime | None, zone: tzinfo) -> dict[str, str]:
 
 
 def exact_time(form: Mapping[str, str], name: str) -> datetime | None:
-    """Return the time with which the server has filled in the fields, if any."""
+    """Return the time that the server put into the form, or None."""
     try:
         return limit_time(parse_time(form.get(f"{name}_exact", ""), UTC, is_end=False))
     except ValueError:
         return None
 
 
-def is_typed(form: Mapping[str, str], field: str) -> bool:
+def differs_from_prefilled(form: Mapping[str, str], field: str) -> bool:
     """Whether a date or a time of day differs from what the server has filled in."""
     name = field.removesuffix("_time")
     filled_in = time_fields(name, exact_time(form, name), parse_zone(form.get("zone", "UTC")))
@@ -44,10 +44,10 @@ def is_typed(form: Mapping[str, str], field: str) -> bool:
 def read_time(form: Mapping[str, str], name: str) -> datetime | None:
     """Read the fields of `time_fields`. Without a time of day, the whole day is included. Raises InvalidRequest."""
     day, time_of_day = form.get(name, ""), form.get(f"{name}_time", "")
-    is_time_typed = is_typed(form, f"{name}_time")
-    if not day and not (time_of_day and is_time_typed):  # clearing the date is enough to remove a start or an end
+    is_time_new = differs_from_prefilled(form, f"{name}_time")
+    if not day and not (time_of_day and is_time_new):  # clearing the date is enough to remove a start or an end
         return None
-    if not is_typed(form, name) and not is_time_typed:
+    if not differs_from_prefilled(form, name) and not is_time_new:
         return exact_time(form, name)
     try:
         at = parse_time(f"{day} {time_of_day}", parse_zone(form.get("zone", "UTC")), is_end=name == "expires_at")

@@ -13,7 +13,7 @@ from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
-from urlshortener.web.dashboard.date_fields import exact_time, is_typed, read_time, time_fields
+from urlshortener.web.dashboard.date_fields import differs_from_prefilled, exact_time, read_time, time_fields
 from urlshortener.web.dashboard.render import truncate
 from urlshortener.web.dashboard.utm_parameters import (
     PARAMETERS,
@@ -66,10 +66,13 @@ def with_typed_tag(form: Mapping[str, str]) -> dict[str, str]:
 
 
 def _read_tags(form: Mapping[str, str]) -> list[str]:
-    """Split the field `tags`. A saved tag is not split, although the API allows Japanese commas in it."""
+    """Split the field `tags`.
+
+    The API allows Japanese commas in a tag. So they separate only what was typed into this field without script.js.
+    """
     saved = form.get("shown_tags", "").split(", ")
     parts = filter(None, map(str.strip, form.get("tags", "").split(",")))
-    return [tag for part in parts for tag in ([part] if part in saved else split_tags(part))]
+    return [tag for part in parts for tag in ([part] if "typed_tag" in form or part in saved else split_tags(part))]
 
 
 def read_new_link(form: Mapping[str, str], renamed: Mapping[str, str]) -> NewLink:
@@ -176,8 +179,7 @@ def restoring_form(link: Link, earlier: Link, zone: tzinfo) -> dict[str, str]:
 
 
 def _with_hidden_fields(fields: Mapping[str, str], saved: Mapping[str, str], zone: tzinfo) -> dict[str, str]:
-    shown = {f"shown_{name}": value for name, value in saved.items() if not name.endswith("_exact")}
-    return {**fields, **shown, "zone": str(zone)}
+    return {**fields, **{f"shown_{name}": value for name, value in saved.items()}, "zone": str(zone)}
 
 
 def _settings_fields(link: Link, zone: tzinfo, url: str, parameters: Mapping[str, str]) -> dict[str, str]:
@@ -209,9 +211,9 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
     }
     values = {name: read(form.get(name, "")) for name, read in readers.items() if _is_edited(form, name)}
     for name in ("starts_at", "expires_at"):
-        if form.get("remove_dates") and not is_typed(form, name):
+        if form.get("remove_dates") and not differs_from_prefilled(form, name):
             values[name] = None
-        elif _is_edited(form, name) or _is_edited(form, f"{name}_time"):
+        elif any(_is_edited(form, field) for field in (name, f"{name}_time", f"{name}_exact")):
             values[name] = read_time(form, name)
     if any(_is_edited(form, name) for name in ("url", *PARAMETERS)):
         values["target"] = _read_target(form, link.target)
@@ -219,10 +221,10 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
 
 
 def has_past_end(form: Mapping[str, str], now: datetime) -> bool:
-    """Whether a form suggests an expiry date that has passed, and so cannot be saved."""
+    """Whether the form was filled in with a new expiry date that has passed. Such a date cannot be saved."""
     end = exact_time(form, "expires_at")
-    is_new = _is_edited(form, "expires_at") or _is_edited(form, "expires_at_time")
-    return is_new and end is not None and end <= now and not is_typed(form, "expires_at")
+    is_new = _is_edited(form, "expires_at_exact")
+    return is_new and end is not None and end <= now and not differs_from_prefilled(form, "expires_at")
 
 
 def _read_target(form: Mapping[str, str], target: str) -> str:

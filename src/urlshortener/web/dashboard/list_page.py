@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from urllib.parse import parse_qsl, urlencode
 
 from starlette.requests import Request
@@ -60,10 +60,12 @@ from urlshortener.web.dashboard.utm_parameters import (
 )
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.translation import local_end
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _LINKS_ON_A_PAGE = 25
 _MAX_NAMED_LINKS = 3  # in a message
+_NEW_LINK_AGE = timedelta(minutes=2)  # a younger link has probably not been shared yet
 
 
 class ListPages:
@@ -89,7 +91,9 @@ class ListPages:
         form only asks for another name for that link. `new_tag` fills in a tag.
         """
         if replaced := await self._find_link(principal, request.query_params.get("rename")):
-            return await self._list_page(request, principal, {"replaces": replaced.code, "code": replaced.code})
+            is_new = self._now() - replaced.created_at < _NEW_LINK_AGE
+            form = {"replaces": replaced.code, "code": replaced.code, "delete_old": "on" if is_new else ""}
+            return await self._list_page(request, principal, form)
         existing = await self._find_link(principal, request.query_params.get("like"))
         if existing is None:
             tag = request.query_params.get("new_tag", "")[:MAX_TAG_LENGTH]
@@ -97,13 +101,15 @@ class ListPages:
         renamed = await self._find_renamed(principal, parameter_tags(parameters_of(existing.target)))
         form = similar_link_form(existing, renamed, reader_zone(request), self._now())
         form |= {"like": existing.code, "copied_tags": ", ".join(existing.tags)}
+        if form["expires_at"] and existing.expires_at:
+            form["copied_end"] = local_end(existing.expires_at, reader_zone(request))
         return await self._list_page(request, principal, form)
 
     async def create(self, request: Request, principal: Principal) -> Response:
         """Create a link. After an error, show the form again with everything that was typed.
 
         If the form has the field `fill`, create no link, but replace the form's campaign parameters with its value.
-        If it has the field `replaces`, copy the settings of the link with this code.
+        If it has the field `replaces`, copy the settings of the link with this code. `delete_old` then deletes it.
         """
         form = with_typed_tag(await read_form(request))
         if "suggested_code" in form:  # the button beside an invalid code
@@ -128,8 +134,16 @@ class ListPages:
                 raise
             return await self._list_page(request, principal, form, InvalidRequest(error.message))
         self._campaigns.add(link.target)
-        replaces = {"replaces": form["replaces"]} if "replaces" in form else {}
-        return redirect(f"{HOME}?{urlencode({'created': link.code, **replaces})}")
+        old_link = await self._handle_old_link(principal, form) if "replaces" in form else {}
+        return redirect(f"{HOME}?{urlencode({'created': link.code, **old_link})}")
+
+    async def _handle_old_link(self, principal: Principal, form: Mapping[str, str]) -> Mapping[str, str]:
+        """Delete a replaced link on request. Return the query that offers to restore it, or else to delete it."""
+        if form.get("delete_old"):
+            with suppress(NotFound, Unavailable):  # the new link exists, so it must be shown
+                await self._links.delete(principal, form["replaces"])
+                return {"deleted": form["replaces"]}
+        return {"replaces": form["replaces"]}
 
     async def _find_renamed(self, principal: Principal, tags: Iterable[str]) -> Mapping[str, str]:
         """Map each renamed tag to its current name."""

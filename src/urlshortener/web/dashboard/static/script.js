@@ -420,10 +420,9 @@ document.addEventListener("htmx:afterSettle", (event) => {
 // The tags move to a hidden field, and each gets a button that removes it. The visible field is for the next tag.
 // The service adds its text too, so a tag is saved even without Enter.
 const COMMA = /[,、､，]/;
-const splitTags = (text) => text.split(COMMA).map((tag) => tag.trim().toLowerCase().replace(/\s+/g, " ")).filter(Boolean);
+const splitTags = (text, comma = COMMA) => text.split(comma).map((tag) => tag.trim().toLowerCase().replace(/\s+/g, " ")).filter(Boolean);
 const tagField = () => document.getElementById("tags");
-const isSavedTag = (tag) => tagField().form.elements.shown_tags?.value.split(", ").includes(tag); // it may contain a Japanese comma
-const chosenTags = () => tagField().nextElementSibling.value.split(", ").flatMap((part) => (part && isSavedTag(part) ? part : splitTags(part)));
+const chosenTags = () => splitTags(tagField().nextElementSibling.value, ","); // an existing tag may contain a Japanese comma
 const shownTags = () => [...new Set([...chosenTags(), ...campaignTags().map(([tag]) => tag)])];
 
 function setTags(tags) {
