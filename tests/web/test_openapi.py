@@ -142,6 +142,14 @@ def test_schemas_have_date_formats_and_no_null_defaults(services: RunningService
         assert schemas["LinkCreate"]["required"] == ["url"]
 
 
+@pytest.mark.parametrize("service", [0, 1])
+def test_every_operation_with_a_path_parameter_documents_a_404(services: RunningServices, service: int) -> None:
+    """Some values match no route, such as a tag with a line break."""
+    paths = httpx.get(f"{services.urls[service]}/openapi.json").json()["paths"]
+    for path in filter(lambda path: "{" in path, paths):
+        assert all("404" in operation["responses"] for operation in paths[path].values()), path
+
+
 def test_the_analytics_document_is_also_served_below_the_api_prefix(services: RunningServices) -> None:
     above, below = (httpx.get(f"{services.urls[1]}{prefix}/openapi.json") for prefix in ("", "/api/v1/analytics"))
     assert above.status_code == below.status_code == 200

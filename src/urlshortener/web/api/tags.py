@@ -44,7 +44,7 @@ def tags_router(links: LinkService) -> APIRouter:
         changed = await links.rename_tag(request.state.principal, tag, body.name)
         return RenamedTag(normalise_tag(body.name), changed)
 
-    @router.delete("/{tag:path}", status_code=204, response_class=Response, responses=problems(401, 422, 503))
+    @router.delete("/{tag:path}", status_code=204, response_class=Response, responses=problems(401, 404, 422, 503))
     async def delete_tag(request: Request, tag: str) -> None:
         """Delete a tag, and remove it from all links.
 
