@@ -73,6 +73,12 @@ def test_links_lead_elsewhere_after_their_end(running: System) -> None:
     assert link(running, code)["expired_url"] is None
 
 
+def test_links_get_a_new_target(running: System) -> None:
+    (code,) = create(running, 1)
+    assert change(running, code, "--new-url", "https://example.com/moved")[0] == 0
+    assert link(running, code)["original_url"] == "https://example.com/moved"
+
+
 def test_links_are_selected_by_their_creation(running: System) -> None:
     create(running, 2, tags=["dated"])
     for option, matching in (("--created-after", 0), ("--created-before", 2)):

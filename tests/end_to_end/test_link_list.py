@@ -74,6 +74,27 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
         expect(page.get_by_text("Restored 30 links.")).to_be_visible()
 
 
+@pytest.mark.parametrize("look", ["narrow and dark", "wide"])
+def test_selected_links_get_a_new_target_after_a_preview(chromium: Browser, system: System, look: str) -> None:
+    tag = f"moved {look}"
+    for source in ("mail", "print"):
+        create_link(system, url=f"https://old.example/?utm_source={source}", tags=[tag])
+    with new_page(chromium, **LOOKS[look]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?tag={tag}")
+        page.get_by_label("Select all links on this page").check()
+        if look != "wide":
+            page.get_by_text("Actions", exact=True).click()
+        page.get_by_text("More actions").click()
+        page.get_by_label("New target").fill("new.example")
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("https://new.example/?utm_source=print")).to_be_visible()
+        check_accessibility(page)
+        page.get_by_role("button", name="Change the target of 2 links").click()
+        expect(page.get_by_text("Changed the target of")).to_be_visible()
+        expect(page.locator(".links .target")).to_contain_text(["new.example", "new.example"])
+
+
 def test_the_box_above_the_list_shows_whether_all_links_are_selected(chromium: Browser, system: System) -> None:
     for _ in range(2):
         create_link(system, tags=["pair"])

@@ -465,7 +465,13 @@ async def test_many_links_are_changed_together_and_every_listener_is_notified(st
     codes = [f"code-{number}" for number in range(1000)]
     await store.add_many([draft(code, tags=(code, "old")) for code in codes])
     await store.delete("code-7", later())
-    change = BulkChange(False, later(60), "https://example.com/end", add_tags=("new",), remove_tags=("old",))
+    change = BulkChange(
+        enabled=False,
+        expires_at=later(60),
+        expired_url="https://example.com/end",
+        add_tags=("new",),
+        remove_tags=("old",),
+    )
     async with listening(store) as notifications, asyncio.timeout(20):
         assert await notifications.get() == "connected"
         changed = await store.change_many([*codes, "nobody", "a b"], change, later(2))

@@ -87,6 +87,7 @@ def _filter(arguments: argparse.Namespace, zone: tzinfo) -> Mapping[str, Any]:
 
 def _new_values(arguments: argparse.Namespace, zone: tzinfo) -> Mapping[str, Any]:
     change = _without_none(
+        url=arguments.new_url,
         enabled=arguments.enabled,
         add_tags=arguments.add_tag,
         remove_tags=arguments.remove_tag,

@@ -196,6 +196,8 @@ def _add_change(parser: argparse.ArgumentParser) -> None:
     links.add_argument("--created-after", action=_StoreOnce, metavar="TIME", help="links created at TIME or later")
     links.add_argument("--created-before", action=_StoreOnce, metavar="TIME", help="links created before TIME")
     change = parser.add_argument_group("what to change")
+    text = "set the target. Each link keeps those of its utm_* parameters that this URL does not have"
+    change.add_argument("--new-url", action=_StoreOnce, metavar="URL", help=text)
     change.add_argument("--add-tag", action="extend", type=_tags, metavar="TAG[,TAG]", help="add tags")
     change.add_argument("--remove-tag", action="extend", type=_tags, metavar="TAG[,TAG]", help="remove tags")
     enabled = change.add_mutually_exclusive_group()

@@ -4,10 +4,12 @@ import dataclasses
 from dataclasses import dataclass
 from datetime import datetime
 
-from urlshortener.errors import InvalidBody
+from urlshortener.errors import InvalidBody, InvalidUrl
 from urlshortener.links.link import UNCHANGED, Link, Unchanged
 from urlshortener.links.selection import PageCursor
 from urlshortener.links.tags import MAX_TAGS
+from urlshortener.links.target_url import DEFAULT_SCHEMES, MAX_TARGET_BYTES, normalise_url
+from urlshortener.links.url_parameters import copy_utm_parameters
 from urlshortener.messages import Message
 
 MAX_CHANGED_LINKS = 1_000  # in one transaction
@@ -20,6 +22,7 @@ class BulkChange:
     Applying a change again sets the same values, so a request can be repeated.
     """
 
+    target: str | Unchanged = UNCHANGED  # see `target_of`
     enabled: bool | Unchanged = UNCHANGED
     expires_at: datetime | Unchanged | None = UNCHANGED
     expired_url: str | Unchanged | None = UNCHANGED
@@ -31,6 +34,26 @@ class BulkChange:
 
     def affects(self, link: Link) -> bool:
         return self.only_tagged is None or self.only_tagged in link.tags
+
+    def target_of(self, link: Link) -> str:
+        """Return the new target of a link. Raises InvalidBody if it is too long.
+
+        The links of a campaign differ in their UTM parameters, so each keeps those that the new URL does not have.
+        This applies only to HTTP and HTTPS URLs.
+        """
+        if isinstance(self.target, Unchanged):
+            return link.target
+        if self.target.partition(":")[0] not in DEFAULT_SCHEMES:
+            return self.target
+        try:
+            return normalise_url(copy_utm_parameters(link.target, self.target))
+        except InvalidUrl:
+            detail = Message(
+                "The target of %(code)s would be longer than %(max)s bytes. This request changed nothing.",
+                code=link.code,
+                max=MAX_TARGET_BYTES,
+            )
+            raise InvalidBody(detail, "url") from None
 
     def apply(self, link: Link, now: datetime) -> Link:
         """Return the changed link. Raises InvalidBody if the result is not valid."""
@@ -52,6 +75,7 @@ class BulkChange:
             )
         return dataclasses.replace(
             link,
+            target=self.target_of(link),
             enabled=link.enabled if isinstance(self.enabled, Unchanged) else self.enabled,
             expires_at=expires_at,
             expired_url=link.expired_url if isinstance(self.expired_url, Unchanged) else self.expired_url,

@@ -267,6 +267,14 @@ class LinkService:
             for code, link in found.items()
         )
 
+    async def preview_targets(
+        self, principal: Principal, selection: LinkFilter, change: BulkChange, own_hosts: OwnHosts, limit: int
+    ) -> Sequence[tuple[Link, str]]:
+        """Return the newest links that match a filter, each with the target that `change_many` would give it."""
+        change = self._validator.check_bulk_change(change, own_hosts, self._now())
+        page = await self.list(principal, limit, selection=selection)
+        return [(link, change.target_of(link)) for link in page.links]
+
     async def tags(self, principal: Principal) -> Sequence[TagCount]:
         """Return at most 1,000 tags and the number of their links, the most used tags first."""
         principal.require(Role.VIEWER)

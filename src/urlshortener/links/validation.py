@@ -158,8 +158,14 @@ class LinkValidator:
         expired_url = change.expired_url
         if not isinstance(expired_url, Unchanged):
             expired_url = self._check_expired_url(expired_url, own_hosts)
+        target = change.target if isinstance(change.target, Unchanged) else self._check_url(change.target, own_hosts)
         return dataclasses.replace(
-            change, expires_at=expires_at, expired_url=expired_url, add_tags=add_tags, remove_tags=remove_tags
+            change,
+            target=target,
+            expires_at=expires_at,
+            expired_url=expired_url,
+            add_tags=add_tags,
+            remove_tags=remove_tags,
         )
 
     def _check_expired_url(self, url: str | None, own_hosts: OwnHosts) -> str | None:

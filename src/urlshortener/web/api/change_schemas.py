@@ -7,6 +7,7 @@ from pydantic import Field
 
 from urlshortener.errors import InvalidBody
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange
+from urlshortener.links.link import UNCHANGED
 from urlshortener.links.selection import MIN_SEARCH_LENGTH, LinkFilter
 from urlshortener.web.api.problem_schema import OMITTED
 from urlshortener.web.api.request_body import RequestBody
@@ -39,6 +40,13 @@ class LinkSelection(RequestBody):
 class LinksChange(RequestBody):
     """New values for all selected links, or their deletion. Omitted fields do not change."""
 
+    url: Annotated[
+        str,
+        Field(
+            description="The new target. Each link keeps those of its utm_* parameters that this URL does not have.",
+            examples=["https://example.com/new-page"],
+        ),
+    ] = OMITTED
     enabled: Annotated[bool, Field(description="Whether the links redirect.", examples=[False])] = OMITTED
     expires_at: Annotated[Time | None, Field(description="When the links stop working. null: never.")] = None
     expired_url: Annotated[
@@ -50,7 +58,8 @@ class LinksChange(RequestBody):
 
     @property
     def change(self) -> BulkChange:
-        return BulkChange(**self.model_dump(exclude_unset=True))
+        values = self.model_dump(exclude_unset=True)
+        return BulkChange(target=values.pop("url", UNCHANGED), **values)
 
 
 class ChangeRequest(RequestBody):

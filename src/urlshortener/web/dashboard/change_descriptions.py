@@ -140,17 +140,18 @@ def _preview_undo(label: str, old: str, new: str) -> Message:
 
 
 def _compare_urls(label: str, before: str, after: str, *, for_undo: bool) -> Message:
-    if for_undo:
-        labels, old, new = (Message("Now:"), Message("Will be:")), after, before
-    else:
-        labels, old, new = (Message("Before:"), Message("After:")), before, after
-    urls = _TWO_VALUES.format(
-        translate(labels[0]),
-        _mark_differences(old, new, "del"),
-        translate(labels[1]),
-        _mark_differences(new, old, "ins"),
-    )
+    urls = preview_url(after, before) if for_undo else _two_urls(Message("Before:"), before, Message("After:"), after)
     return Message("changed %(field)s %(urls)s", field=label, urls=urls)
+
+
+def preview_url(current: str, new: str) -> Markup:
+    """Return a URL and its planned replacement as HTML, with their differences marked."""
+    return _two_urls(Message("Now:"), current, Message("Will be:"), new)
+
+
+def _two_urls(old_label: Message, old: str, new_label: Message, new: str) -> Markup:
+    removed, added = _mark_differences(old, new, "del"), _mark_differences(new, old, "ins")
+    return _TWO_VALUES.format(translate(old_label), removed, translate(new_label), added)
 
 
 def _mark_differences(url: str, other: str, element: str) -> Markup:

@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from urllib.parse import parse_qsl, quote, urlencode
 
@@ -11,6 +11,7 @@ from urlshortener.errors import Unavailable
 from urlshortener.links.link import Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
+from urlshortener.links.url_parameters import replace_parts, split_at_query, utm_parts
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 
@@ -66,7 +67,7 @@ def find_campaign_link(links: Iterable[Link], tag: str) -> Link | None:
 
 def parameters_of(url: str) -> dict[str, str]:
     """Return the campaign parameters of a URL, in the order of PARAMETERS."""
-    _, query, _ = _split_at_query(url)
+    _, query, _ = split_at_query(url)
     values = dict(parse_qsl(query))
     return {name: values[name] for name in PARAMETERS if name in values}
 
@@ -96,7 +97,7 @@ def add_parameters(url: str, form: Mapping[str, str]) -> str:
 def set_parameters(url: str, values: Mapping[str, str]) -> str:
     """Replace these parameters of a URL, or remove them if their value is empty. Other parts keep their encoding."""
     parts = [urlencode({name: value}, quote_via=quote) for name, value in values.items() if value]
-    return _replace_parts(url, values, parts)
+    return replace_parts(url, values, parts)
 
 
 def keep_campaign(url: str, shown_url: str, target: str) -> str:
@@ -105,11 +106,11 @@ def keep_campaign(url: str, shown_url: str, target: str) -> str:
     `shown_url` is the address that the form showed before the edit. Its parameters are not added, because the user has
     kept, changed or deleted them.
     """
-    shown = _campaign_parts(shown_url).keys()
+    shown = utm_parts(shown_url).keys()
     if parameters_of(url).keys() - shown:
         return url
-    kept = {name: parts for name, parts in _campaign_parts(target).items() if name not in shown}
-    return _replace_parts(url, kept, [part for parts in kept.values() for part in parts])
+    kept = {name: parts for name, parts in utm_parts(target).items() if name not in shown}
+    return replace_parts(url, kept, [part for parts in kept.values() for part in parts])
 
 
 def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
@@ -117,37 +118,11 @@ def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
 
     A parameter stays in the URL if it is repeated, or if a form could change its meaning, as with `{placeholders}`.
     """
-    plain = {name for name, parts in _campaign_parts(url).items() if len(parts) == 1 and _PLAIN.fullmatch(parts[0])}
+    plain = {name for name, parts in utm_parts(url).items() if len(parts) == 1 and _PLAIN.fullmatch(parts[0])}
     found = {name: value for name, value in parameters_of(url).items() if name in plain and _fits_field(value)}
-    return _replace_parts(url, found, []), found
+    return replace_parts(url, found, []), found
 
 
 def _fits_field(value: str) -> bool:
     is_utf8 = "\N{REPLACEMENT CHARACTER}" not in value
     return is_utf8 and value.isprintable() and value == value.strip()
-
-
-def _campaign_parts(url: str) -> Mapping[str, Sequence[str]]:
-    """Return the `utm_*` parts of the query of a URL by name, without decoding them."""
-    _, query, _ = _split_at_query(url)
-    parts: dict[str, list[str]] = {}
-    for part in query.split("&"):
-        if part.startswith("utm_"):
-            parts.setdefault(part.partition("=")[0], []).append(part)
-    return parts
-
-
-def _replace_parts(url: str, names: Collection[str], new_parts: Sequence[str]) -> str:
-    """Remove the parameters with these names, and append new ones. An empty URL stays empty."""
-    if not url or not (names or new_parts):
-        return url
-    address, query, fragment = _split_at_query(url)
-    parts = [*(part for part in query.split("&") if part and part.partition("=")[0] not in names), *new_parts]
-    return f"{address}{'?' if parts else ''}{'&'.join(parts)}{fragment}"
-
-
-def _split_at_query(url: str) -> tuple[str, str, str]:
-    """Return the text before the query, the query, and the fragment with its `#`. Also accepts invalid URLs."""
-    url, has_fragment, fragment = url.partition("#")
-    address, _, query = url.partition("?")
-    return address, query, has_fragment + fragment

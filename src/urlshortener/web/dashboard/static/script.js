@@ -54,6 +54,7 @@ async function copyFrom(button, pendingCopy) {
 
 function prepare(root) {
   for (const button of root.querySelectorAll("[data-copy], [data-print], [data-scripted]")) button.hidden = false;
+  for (const button of root.querySelectorAll(".links .icon[data-copy]")) button.title = button.ariaLabel;
   for (const button of root.querySelectorAll("[data-share]")) button.hidden = !navigator.share;
   for (const link of root.querySelectorAll("header nav a")) {
     const isParent = location.pathname.startsWith(link.pathname === "/ui" ? "/ui/links/" : `${link.pathname}/`);

@@ -1,0 +1,37 @@
+"""Reads and replaces query parameters of a URL. They are not decoded, so everything else in the URL stays the same."""
+
+from collections.abc import Collection, Mapping, Sequence
+
+
+def split_at_query(url: str) -> tuple[str, str, str]:
+    """Return the text before the query, the query, and the fragment with its `#`. Also accepts invalid URLs."""
+    url, has_fragment, fragment = url.partition("#")
+    address, _, query = url.partition("?")
+    return address, query, has_fragment + fragment
+
+
+def utm_parts(url: str) -> Mapping[str, Sequence[str]]:
+    """Return the `utm_*` parts of the query of a URL by name, such as `{"utm_source": ["utm_source=news"]}`."""
+    _, query, _ = split_at_query(url)
+    parts: dict[str, list[str]] = {}
+    for part in query.split("&"):
+        if part.startswith("utm_"):
+            parts.setdefault(part.partition("=")[0], []).append(part)
+    return parts
+
+
+def replace_parts(url: str, names: Collection[str], new_parts: Sequence[str]) -> str:
+    """Remove the parameters with these names, and append new ones. An empty URL stays empty."""
+    if not url or not (names or new_parts):
+        return url
+    address, query, fragment = split_at_query(url)
+    parts = [*(part for part in query.split("&") if part and part.partition("=")[0] not in names), *new_parts]
+    return f"{address}{'?' if parts else ''}{'&'.join(parts)}{fragment}"
+
+
+def copy_utm_parameters(source: str, url: str) -> str:
+    """Return `url` with those `utm_*` parameters of `source` that it does not have."""
+    own = utm_parts(url)
+    return replace_parts(
+        url, (), [part for name, parts in utm_parts(source).items() if name not in own for part in parts]
+    )

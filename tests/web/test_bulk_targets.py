@@ -1,0 +1,102 @@
+"""A new target for many links, in the API and on the pages."""
+
+import httpx
+import pytest
+
+from tests.web.api import created, problem
+from tests.web.pages import change, follow, hidden_fields, shorten, text_of
+from urlshortener.links import service
+from urlshortener.web.dashboard import changes
+
+CHANGES = "/api/v1/urls/changes"
+OLD, NEW = "https://old.example/sale", "https://new.example/sale"
+
+
+async def location(client: httpx.AsyncClient, code: str) -> str:
+    return (await client.get(f"/{code}")).headers["Location"]
+
+
+@pytest.fixture
+async def campaign(browser: httpx.AsyncClient) -> None:
+    """Three links with the tag `sale` and their code as the source, and one link without the tag."""
+    for code in ("mail", "print", "radio"):
+        await shorten(browser, f"{OLD}?utm_source={code}", code=code, tags="sale")
+    await shorten(browser, OLD, code="other")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        (f"{OLD}?page=2#top", NEW, NEW),
+        (f"{OLD}?utm_source=a%20b&page=2&utm_id=7", NEW, f"{NEW}?utm_source=a%20b&utm_id=7"),
+        (f"{OLD}?utm_source=a", f"{NEW}?page=3#end", f"{NEW}?page=3&utm_source=a#end"),
+        (f"{OLD}?utm_source=a&utm_campaign=b", f"{NEW}?utm_campaign=c", f"{NEW}?utm_campaign=c&utm_source=a"),
+        (f"{OLD}?utm_term=a&utm_term={{b}}", NEW, f"{NEW}?utm_term=a&utm_term={{b}}"),
+        (f"{OLD}#page?utm_source=a", " HTTPS://New.Example/sale ", NEW),
+    ],
+)
+async def test_a_link_keeps_the_utm_parameters_that_the_new_url_does_not_set(
+    shortener: httpx.AsyncClient, old: str, new: str, expected: str
+) -> None:
+    await created(shortener, code="cat", url=old)
+    assert await location(shortener, "cat") == old
+    for _ in range(2):
+        assert (await shortener.post(CHANGES, json={"codes": ["cat"], "change": {"url": new}})).status_code == 200
+        assert await location(shortener, "cat") == expected
+    assert len((await shortener.get("/api/v1/urls/cat/history")).json()["items"]) == 1
+
+
+@pytest.mark.parametrize("url", ["", "javascript:alert(1)", "https://ana:secret@example.com/"])
+async def test_an_invalid_target_is_rejected(shortener: httpx.AsyncClient, url: str) -> None:
+    body = {"codes": ["cat"], "change": {"url": url}}
+    assert problem(await shortener.post(CHANGES, json=body)) == (422, "INVALID_URL", "url")
+
+
+async def test_no_link_is_changed_if_a_target_would_be_too_long(shortener: httpx.AsyncClient) -> None:
+    await created(shortener, code="ant", url=OLD)
+    await created(shortener, code="cat", url=f"{OLD}?utm_term={'a' * 5000}")
+    response = await shortener.post(CHANGES, json={"codes": ["ant", "cat"], "change": {"url": NEW + "b" * 5000}})
+    assert problem(response) == (422, "INVALID_BODY", "url")
+    assert "The target of cat would be longer" in response.text
+    assert await location(shortener, "ant") == OLD
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_the_new_targets_of_selected_links_are_shown_before_they_are_saved(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    question = await change(browser, action="set_target", url="new.example/sale", code=["mail", "print"])
+    assert "Change the target of 2 links?" in text_of(question)
+    assert f"/mail Now: {OLD}?utm_source=mail Will be: {NEW}?utm_source=mail" in text_of(question)
+    assert follow(question, "Cancel") == "/ui?selected=mail&selected=print"
+    assert await location(shortener, "mail") == f"{OLD}?utm_source=mail"
+
+    assert "all" not in hidden_fields(question)
+    saved = await browser.post("/ui/change", data={**hidden_fields(question), "code": ["mail", "print"]})
+    assert "Changed the target of /mail, /print." in text_of(await browser.get(saved.headers["Location"]))
+    assert await location(shortener, "print") == f"{NEW}?utm_source=print"
+    assert await location(shortener, "radio") == f"{OLD}?utm_source=radio"
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_all_links_that_match_get_a_new_target_in_steps(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
+    monkeypatch.setattr(changes, "_MAX_PREVIEWED_LINKS", 2)
+    path = "/ui/change?tag=sale"
+    question = await change(browser, path, action="set_target", url=NEW, all="yes")
+    assert text_of(question).count("Will be:") == 2
+    assert "Only the newest 2 of these links are shown." in text_of(question)
+    progress = await change(browser, path, **hidden_fields(question))
+    assert (await change(browser, path, **hidden_fields(progress))).status_code == 303
+    for code in ("mail", "print", "radio"):
+        assert await location(shortener, code) == f"{NEW}?utm_source={code}"
+    assert await location(shortener, "other") == OLD
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_an_invalid_target_stays_in_the_form(browser: httpx.AsyncClient) -> None:
+    page = await change(browser, action="set_target", url="https://localhost/sale", code="mail")
+    assert 'role="alert"' in page.text
+    assert 'value="https://localhost/sale"' in page.text
