@@ -124,7 +124,7 @@ async def test_every_row_shows_its_error_and_nothing_is_created_until_all_are_co
     page = await check(browser, "\n".join(["url,code", *rows, "https://example.com/5,emu"]))
     text = text_of(page)
     assert "4 links cannot be created yet: row 2, row 3, row 4, row 5." in text
-    assert "The code Cat is already in use" in text
+    assert "/cat already leads to" in text
     assert "The code dog is used for several links here." in text
     assert "The URL must start with" in text
     again = await send(browser, corrected(page, "Cat", "lynx"))
@@ -135,11 +135,12 @@ async def test_every_row_shows_its_error_and_nothing_is_created_until_all_are_co
     assert codes_in(await browser.get(created.headers["Location"])) == ["lynx", "dog", "wolf", "owl", "emu"]
 
 
-async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient) -> None:
+@pytest.mark.parametrize(("cat", "dog"), [("cat", "dog"), ("Cat", "DOG")])
+async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient, cat: str, dog: str) -> None:
     await shorten(browser, "https://example.com/first", code="cat")
     await shorten(browser, "https://example.com/", code="dog")
     await browser.post("/ui/links/dog", data={"delete": "yes"})
-    text = text_of(await check(browser, "url,code\nexample.com/1,cat\nexample.com/2,dog"))
+    text = text_of(await check(browser, f"url,code\nexample.com/1,{cat}\nexample.com/2,{dog}"))
     assert "/cat already leads to https://example.com/first" in text
     assert "/dog was deleted, but is still reserved" in text
 
@@ -148,7 +149,7 @@ async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: htt
     page = await check(browser, "url,code\nhttps://example.com/,cat\nno address,dog")
     assert "Create only the 1 link without errors" in text_of(page)
     rest = await send(browser, _Form(page.text).fields, valid="yes")
-    assert "The other links were created." in text_of(rest)
+    assert "Remaining links The other links were created." in text_of(rest)
     [created] = re.findall('href="(/ui/import/[^"]*)"', rest.text)
     assert codes_in(await browser.get(created)) == ["cat"]
     assert ("code", "cat") not in _Form(rest.text).fields

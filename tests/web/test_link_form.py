@@ -140,6 +140,18 @@ async def test_a_similar_link_expires_at_the_same_time(browser: httpx.AsyncClien
     assert (await links.service.get(ADMIN, "elk")).expires_at is None
 
 
+@pytest.mark.parametrize(
+    ("day", "time", "is_saved"),
+    [("2030-03-31", "02:30", False), ("2030-03-31", "03:00", True), ("2030-10-27", "02:30", True)],
+)
+async def test_a_time_that_daylight_saving_skips_is_an_error(
+    browser: httpx.AsyncClient, day: str, time: str, is_saved: bool
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    page = await save(browser, "cat", starts_at=day, starts_at_time=time, zone="Europe/Berlin")
+    assert (page.is_redirect, "the clocks go forward" in page.text) == (is_saved, not is_saved)
+
+
 @pytest.mark.parametrize("name", ["starts_at", "expires_at"])
 async def test_a_year_with_two_digits_is_an_error(browser: httpx.AsyncClient, links: Links, name: str) -> None:
     await shorten(browser, "https://example.com/", code="cat")

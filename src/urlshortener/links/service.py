@@ -463,12 +463,12 @@ async def _in_steps(*items: Iterable[Any]) -> AsyncIterator[tuple[Any, ...]]:
             await asyncio.sleep(0)
 
 
-def _conflict(draft: Draft, taken: Collection[str], counts: Mapping[str, int]) -> InvalidRequest | None:
+def _conflict(draft: Draft, taken: Mapping[str, Link], counts: Mapping[str, int]) -> InvalidRequest | None:
     """Return the error if the chosen code is in use, or was chosen for several links."""
     if not draft.code_was_chosen:
         return None
-    if draft.code in taken:
-        return CodeTaken(draft.code)
+    if link := taken.get(draft.code):  # its code may differ in case
+        return CodeTaken(link.code if link.space == draft.space else draft.code)
     if counts[fold_case(draft.code)] > 1:
         return InvalidCode(Message("The code %(code)s is used for several links here.", code=draft.code))
     return None

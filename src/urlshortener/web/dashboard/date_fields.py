@@ -55,4 +55,11 @@ def read_time(form: Mapping[str, str], name: str) -> datetime | None:
         raise InvalidBody(Message("%(field)s is missing or invalid.", field=name), name) from None
     if at.year < _MIN_YEAR:
         raise InvalidBody(Message("Enter the year with four digits, such as 2030."), name)
+    if time_of_day and _is_skipped(at):
+        raise InvalidBody(Message("This time does not exist, because the clocks go forward on this day."), name)
     return at
+
+
+def _is_skipped(at: datetime) -> bool:
+    """Whether a local time is in the gap at the start of daylight saving time (PEP 495)."""
+    return (at.utcoffset() or timedelta()) < (at.replace(fold=1).utcoffset() or timedelta())
