@@ -1,12 +1,15 @@
 """A new target for many links, in the API and on the pages."""
 
+import re
+from html import unescape
+
 import httpx
 import pytest
 
 from tests.web.api import created, problem
-from tests.web.pages import change, follow, hidden_fields, shorten, text_of
+from tests.web.pages import change, follow, found, hidden_fields, shorten, text_of
 from urlshortener.links import service
-from urlshortener.web.dashboard import changes
+from urlshortener.web.dashboard import target_form
 
 CHANGES = "/api/v1/urls/changes"
 OLD, NEW = "https://old.example/sale", "https://new.example/sale"
@@ -14,6 +17,14 @@ OLD, NEW = "https://old.example/sale", "https://new.example/sale"
 
 async def location(client: httpx.AsyncClient, code: str) -> str:
     return (await client.get(f"/{code}")).headers["Location"]
+
+
+async def confirm(browser: httpx.AsyncClient, preview: httpx.Response, url: str) -> httpx.Response:
+    """Press the button that changes the links, with this URL in the field."""
+    [(path, content)] = re.findall('(?s)action="(/ui/change[^"]*)"(.*?)</form>', preview.text)
+    [previewed_url] = re.findall('name="previewed_url" value="([^"]*)"', content)
+    fields = {"new_url": url, "previewed_url": previewed_url, "code": re.findall(r'name="code" value="(\w+)"', content)}
+    return await browser.post(unescape(path), data={**hidden_fields(preview), **fields})
 
 
 @pytest.fixture
@@ -65,17 +76,39 @@ async def test_no_link_is_changed_if_a_target_would_be_too_long(shortener: httpx
 async def test_the_new_targets_of_selected_links_are_shown_before_they_are_saved(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient
 ) -> None:
-    question = await change(browser, action="set_target", url="new.example/sale", code=["mail", "print"])
-    assert "Change the target of 2 links?" in text_of(question)
-    assert f"/mail Now: {OLD}?utm_source=mail Will be: {NEW}?utm_source=mail" in text_of(question)
-    assert follow(question, "Cancel") == "/ui?selected=mail&selected=print"
+    form = await change(browser, action="set_target", code=["mail", "print"])
+    assert f"/mail {OLD}?utm_source=mail" in text_of(form)
+    assert follow(form, "Cancel") == "/ui?selected=mail&selected=print"
+
+    preview = await change(browser, action="set_target", new_url="new.example/sale", code=["mail", "print"])
+    assert f"/mail Now: {OLD}?utm_source=mail Will be: {NEW}?utm_source=mail" in text_of(preview)
     assert await location(shortener, "mail") == f"{OLD}?utm_source=mail"
 
-    assert "all" not in hidden_fields(question)
-    saved = await browser.post("/ui/change", data={**hidden_fields(question), "code": ["mail", "print"]})
+    saved = await confirm(browser, preview, "new.example/sale")
     assert "Changed the target of /mail, /print." in text_of(await browser.get(saved.headers["Location"]))
     assert await location(shortener, "print") == f"{NEW}?utm_source=print"
     assert await location(shortener, "radio") == f"{OLD}?utm_source=radio"
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_a_url_that_was_edited_after_the_preview_gets_another_preview(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    preview = await change(browser, action="set_target", new_url=NEW, code="other")
+    assert f"Will be: {NEW}/2" in text_of(await confirm(browser, preview, f"{NEW}/2"))
+    assert await location(shortener, "other") == OLD
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_a_link_that_is_missing_in_the_preview_is_not_changed(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    await change(browser, action="delete", code="other")
+    assert "Reload the page." in text_of(await change(browser, action="set_target", code="other"))
+    preview = await change(browser, action="set_target", new_url=NEW, code=["mail", "other"])
+    await change(browser, action="restore", code="other")
+    await confirm(browser, preview, NEW)
+    assert await found(browser, domain="new.example") == ["mail"]
 
 
 @pytest.mark.usefixtures("campaign")
@@ -83,12 +116,12 @@ async def test_all_links_that_match_get_a_new_target_in_steps(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
-    monkeypatch.setattr(changes, "_MAX_PREVIEWED_LINKS", 2)
+    monkeypatch.setattr(target_form, "_MAX_SHOWN_LINKS", 2)
     path = "/ui/change?tag=sale"
-    question = await change(browser, path, action="set_target", url=NEW, all="yes")
-    assert text_of(question).count("Will be:") == 2
-    assert "Only the newest 2 of these links are shown." in text_of(question)
-    progress = await change(browser, path, **hidden_fields(question))
+    preview = await change(browser, path, action="set_target", new_url=NEW, all="yes")
+    assert text_of(preview).count("Will be:") == 2
+    assert "Only the 2 newest links are shown." in text_of(preview)
+    progress = await confirm(browser, preview, NEW)
     assert (await change(browser, path, **hidden_fields(progress))).status_code == 303
     for code in ("mail", "print", "radio"):
         assert await location(shortener, code) == f"{NEW}?utm_source={code}"
@@ -96,7 +129,19 @@ async def test_all_links_that_match_get_a_new_target_in_steps(
 
 
 @pytest.mark.usefixtures("campaign")
-async def test_an_invalid_target_stays_in_the_form(browser: httpx.AsyncClient) -> None:
-    page = await change(browser, action="set_target", url="https://localhost/sale", code="mail")
-    assert 'role="alert"' in page.text
-    assert 'value="https://localhost/sale"' in page.text
+async def test_a_new_target_must_be_confirmed_again_if_more_links_match(browser: httpx.AsyncClient) -> None:
+    path = "/ui/change?tag=sale"
+    preview = await change(browser, path, action="set_target", new_url=NEW, all="yes")
+    await change(browser, action="add_tag", tag="sale", code="other")
+    question = await confirm(browser, preview, NEW)
+    assert f"Change the target of 4 links? Tag: sale New target: {NEW}" in text_of(question)
+    await change(browser, path, **hidden_fields(question))
+    assert len(await found(browser, domain="new.example")) == 4
+
+
+@pytest.mark.usefixtures("campaign")
+@pytest.mark.parametrize("url", ["", "ftp://new.example/"])
+async def test_an_invalid_target_stays_in_the_form(browser: httpx.AsyncClient, url: str) -> None:
+    page = await change(browser, action="set_target", new_url=url, code="mail")
+    assert re.search(f'aria-invalid="true"[^>]* value="{url}"', page.text)
+    assert "previewed_url" not in page.text

@@ -145,6 +145,11 @@ async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient
     assert "/dog was deleted, but is still reserved" in text
 
 
+async def test_the_error_of_a_url_points_out_its_utm_parameters(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,utm_source\nno address,mail\nno address,")
+    assert text_of(page).count("Keep the UTM parameters") == 1
+
+
 async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code\nhttps://example.com/,cat\nno address,dog")
     assert "Create only the 1 link without errors" in text_of(page)

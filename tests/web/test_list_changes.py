@@ -296,6 +296,11 @@ async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded
         assert read_png(file.read("cat3.png")).text == "http://s.example/cat3?qr"
 
 
+async def test_the_selection_is_kept_on_the_way_back_from_its_qr_codes(browser: httpx.AsyncClient) -> None:
+    page = await browser.get("/ui/qr-codes?tag=sale&code=cat1&code=cat2")
+    assert follow(page, "Back to the links") == "/ui?tag=sale&selected=cat1&selected=cat2"
+
+
 async def test_the_qr_code_of_a_disabled_link_is_labelled(browser: httpx.AsyncClient) -> None:
     await change(browser, action="disable", code=["dog"])
     assert re.findall(r"(\w+) disabled", text_of(await browser.get("/ui/qr-codes"))) == ["dog"]

@@ -196,7 +196,7 @@ def _add_change(parser: argparse.ArgumentParser) -> None:
     links.add_argument("--created-after", action=_StoreOnce, metavar="TIME", help="links created at TIME or later")
     links.add_argument("--created-before", action=_StoreOnce, metavar="TIME", help="links created before TIME")
     change = parser.add_argument_group("what to change")
-    text = "set the target. Each link keeps those of its utm_* parameters that this URL does not have"
+    text = "set the target. Each link keeps its utm_* parameters, except those that this URL sets"
     change.add_argument("--new-url", action=_StoreOnce, metavar="URL", help=text)
     change.add_argument("--add-tag", action="extend", type=_tags, metavar="TAG[,TAG]", help="add tags")
     change.add_argument("--remove-tag", action="extend", type=_tags, metavar="TAG[,TAG]", help="remove tags")

@@ -22,7 +22,7 @@ class BulkChange:
     Applying a change again sets the same values, so a request can be repeated.
     """
 
-    target: str | Unchanged = UNCHANGED  # see `target_of`
+    target: str | Unchanged = UNCHANGED  # see `new_target_of`
     enabled: bool | Unchanged = UNCHANGED
     expires_at: datetime | Unchanged | None = UNCHANGED
     expired_url: str | Unchanged | None = UNCHANGED
@@ -35,11 +35,11 @@ class BulkChange:
     def affects(self, link: Link) -> bool:
         return self.only_tagged is None or self.only_tagged in link.tags
 
-    def target_of(self, link: Link) -> str:
+    def new_target_of(self, link: Link) -> str:
         """Return the new target of a link. Raises InvalidBody if it is too long.
 
-        The links of a campaign differ in their UTM parameters, so each keeps those that the new URL does not have.
-        This applies only to HTTP and HTTPS URLs.
+        The links of a campaign differ in their UTM parameters, so each link keeps the ones that the new URL does not
+        set. This applies only to HTTP and HTTPS URLs.
         """
         if isinstance(self.target, Unchanged):
             return link.target
@@ -75,7 +75,7 @@ class BulkChange:
             )
         return dataclasses.replace(
             link,
-            target=self.target_of(link),
+            target=self.new_target_of(link),
             enabled=link.enabled if isinstance(self.enabled, Unchanged) else self.enabled,
             expires_at=expires_at,
             expired_url=link.expired_url if isinstance(self.expired_url, Unchanged) else self.expired_url,

@@ -256,7 +256,10 @@ class LinkService:
     async def count_changes(
         self, principal: Principal, selected: Collection[str] | LinkFilter, change: BulkChange, own_hosts: OwnHosts
     ) -> int:
-        """Return how many links `change_many` would change in all calls together. Raises the same errors."""
+        """Return how many links `change_many` would change in all calls together.
+
+        Raises the same errors, except those that depend on a link, such as too many tags.
+        """
         principal.require(Role.EDITOR)
         self._validator.check_bulk_change(change, own_hosts, self._now())
         if isinstance(selected, LinkFilter):
@@ -267,13 +270,10 @@ class LinkService:
             for code, link in found.items()
         )
 
-    async def preview_targets(
-        self, principal: Principal, selection: LinkFilter, change: BulkChange, own_hosts: OwnHosts, limit: int
-    ) -> Sequence[tuple[Link, str]]:
-        """Return the newest links that match a filter, each with the target that `change_many` would give it."""
+    def preview_targets(self, links: Iterable[Link], change: BulkChange, own_hosts: OwnHosts) -> Sequence[str]:
+        """Return the targets that `change_many` would give these links. Raises InvalidUrl or InvalidBody."""
         change = self._validator.check_bulk_change(change, own_hosts, self._now())
-        page = await self.list(principal, limit, selection=selection)
-        return [(link, change.target_of(link)) for link in page.links]
+        return [change.new_target_of(link) for link in links]
 
     async def tags(self, principal: Principal) -> Sequence[TagCount]:
         """Return at most 1,000 tags and the number of their links, the most used tags first."""

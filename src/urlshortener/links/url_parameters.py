@@ -10,8 +10,8 @@ def split_at_query(url: str) -> tuple[str, str, str]:
     return address, query, has_fragment + fragment
 
 
-def utm_parts(url: str) -> Mapping[str, Sequence[str]]:
-    """Return the `utm_*` parts of the query of a URL by name, such as `{"utm_source": ["utm_source=news"]}`."""
+def raw_utm_parameters(url: str) -> Mapping[str, Sequence[str]]:
+    """Return the `utm_*` parameters of a URL by name, such as `{"utm_source": ["utm_source=news"]}`."""
     _, query, _ = split_at_query(url)
     parts: dict[str, list[str]] = {}
     for part in query.split("&"):
@@ -20,7 +20,7 @@ def utm_parts(url: str) -> Mapping[str, Sequence[str]]:
     return parts
 
 
-def replace_parts(url: str, names: Collection[str], new_parts: Sequence[str]) -> str:
+def replace_parameters(url: str, names: Collection[str], new_parts: Sequence[str]) -> str:
     """Remove the parameters with these names, and append new ones. An empty URL stays empty."""
     if not url or not (names or new_parts):
         return url
@@ -31,7 +31,7 @@ def replace_parts(url: str, names: Collection[str], new_parts: Sequence[str]) ->
 
 def copy_utm_parameters(source: str, url: str) -> str:
     """Return `url` with those `utm_*` parameters of `source` that it does not have."""
-    own = utm_parts(url)
-    return replace_parts(
-        url, (), [part for name, parts in utm_parts(source).items() if name not in own for part in parts]
+    own = raw_utm_parameters(url)
+    return replace_parameters(
+        url, (), [part for name, parts in raw_utm_parameters(source).items() if name not in own for part in parts]
     )

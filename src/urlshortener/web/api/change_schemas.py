@@ -43,7 +43,7 @@ class LinksChange(RequestBody):
     url: Annotated[
         str,
         Field(
-            description="The new target. Each link keeps those of its utm_* parameters that this URL does not have.",
+            description="The new target. Each link keeps its utm_* parameters, except those that this URL sets.",
             examples=["https://example.com/new-page"],
         ),
     ] = OMITTED

@@ -6,16 +6,13 @@ from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from typing import Any
 
-from markupsafe import Markup
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest, Unavailable
-from urlshortener.link_key import is_link_key
 from urlshortener.links.bulk_change import BulkChange
-from urlshortener.links.link import UNCHANGED
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter
 from urlshortener.links.service import LinkService
@@ -23,20 +20,29 @@ from urlshortener.links.tags import normalise_tag, normalise_tags, split_tags
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES, TAGS
-from urlshortener.web.dashboard.change_descriptions import preview_url
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
 from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render, tag_url
+from urlshortener.web.dashboard.target_form import needs_target_form, read_target_change, show_target_form
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
-_FIELDS_OF_A_STEP = ("action", "tag", "url", "end", "expired_url", "zone", "asked_at", "tag_page_query")
-_MAX_PREVIEWED_LINKS = 25
+_FIELDS_OF_A_STEP = (
+    "action",
+    "tag",
+    "new_url",
+    "previewed_url",
+    "end",
+    "expired_url",
+    "zone",
+    "asked_at",
+    "tag_page_query",
+)
 
 # The actions for many links, and the message that the list shows after each.
 _ACTIONS = {
@@ -173,6 +179,10 @@ class ChangePages:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":
             return _finished(view, form, await self._erase(principal, codes))
+        if needs_target_form(form):
+            return await show_target_form(
+                self._links, principal, view, form, codes, own_hosts=own_hosts, now=self._now()
+            )
         if not codes:
             return await self._change_all(principal, view, form, _read_change(form, view), own_hosts)
         return await self._change_selected(principal, view, form, codes, own_hosts)
@@ -180,27 +190,12 @@ class ChangePages:
     async def _change_selected(
         self, principal: Principal, view: ListView, form: Mapping[str, str], codes: Sequence[str], own_hosts: OwnHosts
     ) -> Response:
-        """Change the links with these codes. New targets must be confirmed first."""
         change = _read_change(form, view)
-        if change.target is not UNCHANGED and "total" not in form:
-            total = await self._links.count_changes(principal, codes, change, own_hosts)
-            selection = LinkFilter(codes=tuple(filter(is_link_key, codes)))
-            targets = await self._preview(principal, selection, change, own_hosts)
-            return await _question(view, form, total, view.url_of(HOME, selected=codes), codes=codes, targets=targets)
         toggled = await self._toggled_codes(principal, codes, change)
         count = (await self._links.change_many(principal, codes, change, own_hosts)).count
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
         return _finished(view, form, count if toggled is None else len(toggled), codes, toggled or ())
-
-    async def _preview(
-        self, principal: Principal, selection: LinkFilter, change: BulkChange, own_hosts: OwnHosts
-    ) -> Mapping[str, Markup]:
-        """Return the current and the new target of the first links, by code. Empty if no target is changed."""
-        if change.target is UNCHANGED:
-            return {}
-        targets = await self._links.preview_targets(principal, selection, change, own_hosts, _MAX_PREVIEWED_LINKS)
-        return {link.code: preview_url(link.target, target) for link, target in targets}
 
     async def _toggled_codes(
         self, principal: Principal, codes: Sequence[str], change: BulkChange
@@ -238,11 +233,7 @@ class ChangePages:
         if after is None or "total" not in form:
             count = await self._links.count_changes(principal, selection, change, own_hosts)
             if "total" not in form or count > parse_count(form["total"]):  # ask again if more links match by now
-                targets = await self._preview(principal, selection, change, own_hosts)
-                merges_tags = await self._merges_tags(principal, form)
-                return await _question(
-                    view, form, count, _back_url(view, form), targets=targets, merges_tags=merges_tags
-                )
+                return await self._confirm(principal, view, form, count)
         changed = await self._links.change_many(principal, selection, change, own_hosts, after)
         count = parse_count(form.get("count", "0")) + changed.count
         if changed.next is None:
@@ -260,9 +251,13 @@ class ChangePages:
             await self._links.delete_tag(principal, view.tag)
         return _finished_tag(form, count)
 
-    async def _merges_tags(self, principal: Principal, form: Mapping[str, str]) -> bool:
-        """Return whether a tag is renamed to one that is already in use."""
-        return form["action"] == "rename_tag" and await self._links.count(principal, LinkFilter(tag=form["tag"]), 1) > 0
+    async def _confirm(self, principal: Principal, view: ListView, form: Mapping[str, str], total: int) -> Response:
+        """Ask whether to change all these links."""
+        is_rename, back_url = form["action"] == "rename_tag", _back_url(view, form)
+        merges_tags = is_rename and await self._links.count(principal, LinkFilter(tag=form["tag"]), 1) > 0
+        response = await _step("confirm_change.html", view, form, total, {}, back_url=back_url, merges_tags=merges_tags)
+        response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
+        return response
 
     def _view(self, request: Request) -> ListView:
         return ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request))
@@ -274,12 +269,14 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
     tags = tuple(split_tags(form.get("tag", "")))
     if action in ("add_tag", "remove_tag") and not tags:
         raise InvalidBody(Message("Type a tag first."), "tag")
+    if action == "set_target":
+        return read_target_change(form)
     if action == "set_end":
         return BulkChange(expires_at=read_end(form.get("end", ""), parse_zone(form.get("zone", "UTC"))))
-    if action == "set_target":
-        return BulkChange(target=_read_url(form, "url"))
     if action == "set_expired_url":
-        return BulkChange(expired_url=_read_url(form, "expired_url"))
+        if not form.get("expired_url"):
+            raise InvalidBody(Message("Enter a URL first."), "expired_url")
+        return BulkChange(expired_url=with_scheme(form["expired_url"]))
     changes = {
         "add_tag": BulkChange(add_tags=tags),
         # An existing tag may contain a Japanese comma, and its parts may be other tags.
@@ -298,12 +295,6 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
     return changes[action]
 
 
-def _read_url(form: Mapping[str, str], name: str) -> str:
-    if not form.get(name):
-        raise InvalidBody(Message("Enter a URL first."), name)
-    return with_scheme(form[name])
-
-
 def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
     """Return the filter of a view, without the links that were created after the user was asked to confirm."""
     if form["action"] in _TAG_ACTIONS:  # no link may keep the old tag
@@ -317,13 +308,6 @@ def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
     return dataclasses.replace(view.selection, created_before=min(end, view.selection.created_before or end))
 
 
-async def _question(view: ListView, form: Mapping[str, str], total: int, back_url: str, **values: Any) -> Response:
-    """Ask whether to make a change."""
-    response = await _step("confirm_change.html", view, form, total, {}, back_url=back_url, **values)
-    response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
-    return response
-
-
 async def _progress(view: ListView, form: Mapping[str, str], *, total: int, count: int, cursor: str) -> Response:
     """Show how many links are changed. With JavaScript, the page submits its form at once to continue."""
     response = await _step("change_progress.html", view, form, total, {"count": str(count), "cursor": cursor})
@@ -332,23 +316,14 @@ async def _progress(view: ListView, form: Mapping[str, str], *, total: int, coun
 
 
 async def _step(
-    template: str,
-    view: ListView,
-    form: Mapping[str, str],
-    total: int,
-    state: Mapping[str, str],
-    *,
-    codes: Sequence[str] = (),
-    **values: Any,
+    template: str, view: ListView, form: Mapping[str, str], total: int, state: Mapping[str, str], **values: Any
 ) -> Response:
-    """Show a page whose form contains the fields for the next step. Without `codes`, it changes all matching links."""
+    """Show a page whose form contains the fields for the next step."""
     fields = {name: form.get(name, "") for name in _FIELDS_OF_A_STEP}
     names = fields | {"end": _day(fields["end"]), "old_tag": view.tag, "links": count_links(total)}
     title = translate(_ACTIONS[form["action"]][0], **names)
-    fields |= {"total": str(total), **state} | ({} if codes else {"all": "yes"})
-    return await render(
-        template, title=title, fields=fields, codes=codes, total=total, view=view, states=STATES, **values
-    )
+    fields |= {"all": "yes", "total": str(total), **state}
+    return await render(template, title=title, fields=fields, total=total, view=view, states=STATES, **values)
 
 
 def _finished(

@@ -56,7 +56,7 @@ def read_time(form: Mapping[str, str], name: str) -> datetime | None:
     if at.year < _MIN_YEAR:
         raise InvalidBody(Message("Enter the year with four digits, such as 2030."), name)
     if time_of_day and _is_skipped(at):
-        raise InvalidBody(Message("This time does not exist, because the clocks go forward on this day."), name)
+        raise InvalidBody(Message("This time does not exist, because the clocks go forward on that day."), name)
     return at
 
 

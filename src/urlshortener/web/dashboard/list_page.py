@@ -192,6 +192,7 @@ class ListPages:
         back_url = view.url(after=view.after)
         if codes := request.query_params.getlist("code")[:_LINKS_ON_A_PAGE]:
             links = [await self._links.get(principal, code) for code in codes]
+            back_url = view.url_of(HOME, selected=codes)
             return await show_qr_codes(request, links, origin, back_url, total=len(links), now=self._now())
         # Always newest first, because other orders may change between two pages.
         if "zip" in request.query_params:

@@ -11,7 +11,7 @@ from urlshortener.errors import Unavailable
 from urlshortener.links.link import Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.url_parameters import replace_parts, split_at_query, utm_parts
+from urlshortener.links.url_parameters import raw_utm_parameters, replace_parameters, split_at_query
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 
@@ -97,7 +97,7 @@ def add_parameters(url: str, form: Mapping[str, str]) -> str:
 def set_parameters(url: str, values: Mapping[str, str]) -> str:
     """Replace these parameters of a URL, or remove them if their value is empty. Other parts keep their encoding."""
     parts = [urlencode({name: value}, quote_via=quote) for name, value in values.items() if value]
-    return replace_parts(url, values, parts)
+    return replace_parameters(url, values, parts)
 
 
 def keep_campaign(url: str, shown_url: str, target: str) -> str:
@@ -106,11 +106,11 @@ def keep_campaign(url: str, shown_url: str, target: str) -> str:
     `shown_url` is the address that the form showed before the edit. Its parameters are not added, because the user has
     kept, changed or deleted them.
     """
-    shown = utm_parts(shown_url).keys()
+    shown = raw_utm_parameters(shown_url).keys()
     if parameters_of(url).keys() - shown:
         return url
-    kept = {name: parts for name, parts in utm_parts(target).items() if name not in shown}
-    return replace_parts(url, kept, [part for parts in kept.values() for part in parts])
+    kept = {name: parts for name, parts in raw_utm_parameters(target).items() if name not in shown}
+    return replace_parameters(url, kept, [part for parts in kept.values() for part in parts])
 
 
 def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
@@ -118,9 +118,9 @@ def split_parameters(url: str) -> tuple[str, Mapping[str, str]]:
 
     A parameter stays in the URL if it is repeated, or if a form could change its meaning, as with `{placeholders}`.
     """
-    plain = {name for name, parts in utm_parts(url).items() if len(parts) == 1 and _PLAIN.fullmatch(parts[0])}
+    plain = {name for name, parts in raw_utm_parameters(url).items() if len(parts) == 1 and _PLAIN.fullmatch(parts[0])}
     found = {name: value for name, value in parameters_of(url).items() if name in plain and _fits_field(value)}
-    return replace_parts(url, found, []), found
+    return replace_parameters(url, found, []), found
 
 
 def _fits_field(value: str) -> bool:
