@@ -425,8 +425,9 @@ def test_a_phone_shows_the_title_beside_the_code_and_the_target_below(chromium: 
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?tag=two+lines")
-        for text in ("Open day", "example.com/day", "flyer"):
+        for text in ("Open day", "example.com/day"):
             expect(page.get_by_text(text, exact=True)).to_be_in_viewport(ratio=1)
+        expect(page.locator(".links").get_by_text("flyer", exact=True)).to_be_hidden()
         code, title, target = (
             page.locator(f".links {part}").bounding_box() for part in ("a >> nth=0", ".title", ".target")
         )

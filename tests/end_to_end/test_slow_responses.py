@@ -230,6 +230,25 @@ def test_links_that_are_selected_during_a_change_stay_selected(chromium: Browser
         expect(page.get_by_label(f"Select {second}")).to_be_checked()
 
 
+def test_a_target_that_is_typed_during_its_preview_is_kept(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_label(f"Select {code}").check()
+        page.get_by_role("button", name="Change target").click()
+        page.get_by_label("New target").fill("new.example/one")
+        held = hold_next(page, "/ui/change")
+        page.keyboard.press("Enter")
+        page.keyboard.type("/more")
+        release(page, held)
+        expect(page.get_by_text("This is a preview.")).to_be_visible()
+        expect(page.get_by_label("New target")).to_have_value("new.example/one/more")
+        page.get_by_role("button", name="Change the target of 1 link").click()
+        expect(page.get_by_text("https://new.example/one/more")).to_be_visible()
+        page.get_by_role("link", name="Cancel").click()
+        expect(page.get_by_label(f"Select {code}")).to_be_checked()
+
+
 def test_a_change_does_not_discard_a_pending_search(chromium: Browser, system: System) -> None:
     code, other = create_link(system), create_link(system)
     with new_page(chromium, has_errors=True) as page:

@@ -22,8 +22,12 @@ async def location(client: httpx.AsyncClient, code: str) -> str:
 async def confirm(browser: httpx.AsyncClient, preview: httpx.Response, url: str) -> httpx.Response:
     """Press the button that changes the links, with this URL in the field."""
     [(path, content)] = re.findall('(?s)action="(/ui/change[^"]*)"(.*?)</form>', preview.text)
-    [previewed_url] = re.findall('name="previewed_url" value="([^"]*)"', content)
-    fields = {"new_url": url, "previewed_url": previewed_url, "code": re.findall(r'name="code" value="(\w+)"', content)}
+    [previewed_target] = re.findall('name="previewed_target" value="([^"]*)"', content)
+    fields = {
+        "new_target": url,
+        "previewed_target": previewed_target,
+        "code": re.findall(r'name="code" value="(\w+)"', content),
+    }
     return await browser.post(unescape(path), data={**hidden_fields(preview), **fields})
 
 
@@ -80,7 +84,7 @@ async def test_the_new_targets_of_selected_links_are_shown_before_they_are_saved
     assert f"/mail {OLD}?utm_source=mail" in text_of(form)
     assert follow(form, "Cancel") == "/ui?selected=mail&selected=print"
 
-    preview = await change(browser, action="set_target", new_url="new.example/sale", code=["mail", "print"])
+    preview = await change(browser, action="set_target", new_target="new.example/sale", code=["mail", "print"])
     assert f"/mail Now: {OLD}?utm_source=mail Will be: {NEW}?utm_source=mail" in text_of(preview)
     assert await location(shortener, "mail") == f"{OLD}?utm_source=mail"
 
@@ -94,18 +98,18 @@ async def test_the_new_targets_of_selected_links_are_shown_before_they_are_saved
 async def test_a_url_that_was_edited_after_the_preview_gets_another_preview(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient
 ) -> None:
-    preview = await change(browser, action="set_target", new_url=NEW, code="other")
+    preview = await change(browser, action="set_target", new_target=NEW, code="other")
     assert f"Will be: {NEW}/2" in text_of(await confirm(browser, preview, f"{NEW}/2"))
     assert await location(shortener, "other") == OLD
 
 
 @pytest.mark.usefixtures("campaign")
-async def test_a_link_that_is_missing_in_the_preview_is_not_changed(
+async def test_a_link_that_is_missing_from_the_preview_is_not_changed(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient
 ) -> None:
     await change(browser, action="delete", code="other")
     assert "Reload the page." in text_of(await change(browser, action="set_target", code="other"))
-    preview = await change(browser, action="set_target", new_url=NEW, code=["mail", "other"])
+    preview = await change(browser, action="set_target", new_target=NEW, code=["mail", "other"])
     await change(browser, action="restore", code="other")
     await confirm(browser, preview, NEW)
     assert await found(browser, domain="new.example") == ["mail"]
@@ -118,7 +122,8 @@ async def test_all_links_that_match_get_a_new_target_in_steps(
     monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
     monkeypatch.setattr(target_form, "_MAX_SHOWN_LINKS", 2)
     path = "/ui/change?tag=sale"
-    preview = await change(browser, path, action="set_target", new_url=NEW, all="yes")
+    preview = await change(browser, path, action="set_target", new_target=NEW, all="yes")
+    assert "match these filters: Tag: sale" in text_of(preview)
     assert text_of(preview).count("Will be:") == 2
     assert "Only the 2 newest links are shown." in text_of(preview)
     progress = await confirm(browser, preview, NEW)
@@ -131,7 +136,7 @@ async def test_all_links_that_match_get_a_new_target_in_steps(
 @pytest.mark.usefixtures("campaign")
 async def test_a_new_target_must_be_confirmed_again_if_more_links_match(browser: httpx.AsyncClient) -> None:
     path = "/ui/change?tag=sale"
-    preview = await change(browser, path, action="set_target", new_url=NEW, all="yes")
+    preview = await change(browser, path, action="set_target", new_target=NEW, all="yes")
     await change(browser, action="add_tag", tag="sale", code="other")
     question = await confirm(browser, preview, NEW)
     assert f"Change the target of 4 links? Tag: sale New target: {NEW}" in text_of(question)
@@ -142,6 +147,6 @@ async def test_a_new_target_must_be_confirmed_again_if_more_links_match(browser:
 @pytest.mark.usefixtures("campaign")
 @pytest.mark.parametrize("url", ["", "ftp://new.example/"])
 async def test_an_invalid_target_stays_in_the_form(browser: httpx.AsyncClient, url: str) -> None:
-    page = await change(browser, action="set_target", new_url=url, code="mail")
+    page = await change(browser, action="set_target", new_target=url, code="mail")
     assert re.search(f'aria-invalid="true"[^>]* value="{url}"', page.text)
-    assert "previewed_url" not in page.text
+    assert "previewed_target" not in page.text

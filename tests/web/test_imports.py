@@ -145,7 +145,7 @@ async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient
     assert "/dog was deleted, but is still reserved" in text
 
 
-async def test_the_error_of_a_url_points_out_its_utm_parameters(browser: httpx.AsyncClient) -> None:
+async def test_an_invalid_url_gets_a_hint_about_its_utm_parameters(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,utm_source\nno address,mail\nno address,")
     assert text_of(page).count("Keep the UTM parameters") == 1
 

@@ -140,11 +140,15 @@ def _preview_undo(label: str, old: str, new: str) -> Message:
 
 
 def _compare_urls(label: str, before: str, after: str, *, for_undo: bool) -> Message:
-    urls = preview_url(after, before) if for_undo else _two_urls(Message("Before:"), before, Message("After:"), after)
+    urls = (
+        describe_url_change(after, before)
+        if for_undo
+        else _two_urls(Message("Before:"), before, Message("After:"), after)
+    )
     return Message("changed %(field)s %(urls)s", field=label, urls=urls)
 
 
-def preview_url(current: str, new: str) -> Markup:
+def describe_url_change(current: str, new: str) -> Markup:
     """Return a URL and its planned replacement as HTML, with their differences marked."""
     return _two_urls(Message("Now:"), current, Message("Will be:"), new)
 

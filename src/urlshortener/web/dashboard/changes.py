@@ -35,8 +35,8 @@ _TAG_ACTIONS = {"rename_tag", "delete_tag"}
 _FIELDS_OF_A_STEP = (
     "action",
     "tag",
-    "new_url",
-    "previewed_url",
+    "new_target",
+    "previewed_target",
     "end",
     "expired_url",
     "zone",

@@ -14,25 +14,27 @@ from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import HOME
-from urlshortener.web.dashboard.change_descriptions import preview_url
+from urlshortener.web.dashboard.change_descriptions import describe_url_change
 from urlshortener.web.dashboard.link_form import error_message, with_scheme
-from urlshortener.web.dashboard.list_view import ListView
+from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import render
 
 _MAX_SHOWN_LINKS = 25  # as many as can be selected in the list
 
 
 def needs_target_form(form: Mapping[str, str]) -> bool:
-    """Whether a form changes targets, but does not confirm the URL of a preview yet."""
-    is_confirmed = form.get("new_url") and form["new_url"] == form.get("previewed_url") and "preview" not in form
+    """Whether a form changes targets and the user has not confirmed a preview yet."""
+    is_confirmed = (
+        form.get("new_target") and form["new_target"] == form.get("previewed_target") and "preview" not in form
+    )
     return form.get("action") == "set_target" and not is_confirmed
 
 
 def read_target_change(form: Mapping[str, str]) -> BulkChange:
     """Return the change that the form describes. Raises InvalidBody."""
-    if not form.get("new_url"):
-        raise InvalidBody(Message("Enter a URL first."), "new_url")
-    return BulkChange(target=with_scheme(form["new_url"]))
+    if not form.get("new_target"):
+        raise InvalidBody(Message("Enter a URL first."), "new_target")
+    return BulkChange(target=with_scheme(form["new_target"]))
 
 
 async def show_target_form(
@@ -54,25 +56,28 @@ async def show_target_form(
     if not links:
         raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
     previews, errors = {}, {}
-    if "new_url" in form:
+    if "new_target" in form:
         try:
             targets = service.preview_targets(links, read_target_change(form), own_hosts)
-            previews = {link.code: preview_url(link.target, new) for link, new in zip(links, targets, strict=True)}
+            previews = {
+                link.code: describe_url_change(link.target, new) for link, new in zip(links, targets, strict=True)
+            }
         except InvalidRequest as error:
-            errors = {"new_url": error_message(error)}
+            errors = {"new_target": error_message(error)}
     back_url = view.url_of(HOME, selected=codes)
     response = await render(
         "change_target.html",
         links=links,
         is_all=not codes,
         total=len(links) if codes else await service.count(principal, selection),
-        url=form.get("new_url", ""),
+        new_target=form.get("new_target", ""),
         previews=previews,
         errors=errors,
         asked_at=now.isoformat(),
         view=view,
+        states=STATES,
         back_url=back_url,
     )
     # Reloading shows the list. A preview must not add another entry to the browser's history.
-    response.headers["HX-Push-Url"] = "false" if "new_url" in form else back_url
+    response.headers["HX-Push-Url"] = "false" if "new_target" in form else back_url
     return response

@@ -231,7 +231,7 @@ function editedFields(form) {
 
 const isUnfinished = () => isSendingForm() || Boolean(document.querySelector("form[hx-trigger^=load] progress"));
 const hasUnsavedInput = () => isUnfinished() || editedFields(".settings").length > 0
-  || Boolean(document.querySelector(".cells, .while-sending") || document.getElementById("table")?.value);
+  || Boolean(document.querySelector(".cells, .while-sending") || document.querySelector("#table, #new_target")?.value);
 const confirmLeaving = () => confirm(isUnfinished() ? texts().unfinished : texts().discard);
 
 let mayDiscard = false;
@@ -255,7 +255,7 @@ addEventListener("popstate", (event) => {
 // ---- keeping input when htmx replaces a page or the list
 
 const KEPT_FORM = ":is(.settings, .shorten)"; // all unsaved input is kept
-const KEPT_WHILE_WAITING = `:is(${KEPT_FORM}, .fields, #links) *, #search, #tag-filter`; // input is kept if it came after the request
+const KEPT_WHILE_WAITING = `:is(${KEPT_FORM}, .fields, #links, #target-form) *, #search, #tag-filter`; // input is kept if it came after the request
 const changedSinceRequest = new Set();
 let keptFields = [];
 let fieldInUse; // the kept field that has the focus
@@ -281,7 +281,7 @@ document.addEventListener("htmx:beforeSwap", (event) => {
   const isSamePage = pageOf(new URL(xhr.responseURL)) === pageOf(new URL(location));
   const isGet = requestConfig.verb === "get";
   if (!boosted) keptFields = [...changedSinceRequest].filter((field) => event.target.contains(field));
-  else if (requestConfig.elt.matches(KEPT_FORM)) keptFields = [...changedSinceRequest];
+  else if (requestConfig.elt.matches(`${KEPT_FORM}, #target-form`)) keptFields = [...changedSinceRequest];
   else if (isSamePage && !isUnfinished()) keptFields = [...editedFields(KEPT_FORM), ...changedSinceRequest];
   else if (isGet && hasUnsavedInput() && !confirmLeaving()) event.preventDefault();
   if (!isGet) keptFields.push(...unappliedFilters);
