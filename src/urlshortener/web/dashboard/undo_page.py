@@ -130,7 +130,7 @@ class UndoPage:
                 links=links.values(),
                 undone_links=(await self._links.get_many(principal, done.examples)).values(),
                 skipped_links=skipped_links.values(),
-                describe_url_change=_url(scope),
+                preview_url=_url(scope),
                 undo_author=UNDO_NAME_PREFIX + principal.name,
                 zone=zone,
             )
