@@ -4,12 +4,11 @@ import asyncio
 import contextlib
 import logging
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 
 import pytest
 
 from tests.local_servers.redis import Redis, RedisSentinel
-from tests.local_servers.waiting import until
 from urlshortener.analytics.redis.connection import Command, RedisClient, RedisServer, Sentinels
 from urlshortener.errors import StoreUnavailable
 
@@ -86,6 +85,13 @@ def fake_sentinel(port: int) -> FakeServer:
     return FakeServer(SENTINEL=b"*2\r\n" + bulk(b"127.0.0.1") + bulk(b"%d" % port))
 
 
+async def wait_until(condition: Callable[[], Awaitable[bool]], within_seconds: float = 5) -> None:
+    end = time.monotonic() + within_seconds
+    while not await condition():
+        assert time.monotonic() < end, f"not within {within_seconds} s"
+        await asyncio.sleep(0.02)
+
+
 async def answers(client: RedisClient) -> bool:
     with contextlib.suppress(StoreUnavailable):
         return await client.read(("ECHO", "here")) == [b"here"]
@@ -103,7 +109,7 @@ async def test_a_call_never_receives_the_reply_to_a_cancelled_call(connect: Conn
     async with FakeServer(SLOW=b"+slow", ECHO=bulk(b"next")) as server:  # the reply to SLOW is incomplete
         client = connect(RedisServer("127.0.0.1", server.port))
         slow = asyncio.ensure_future(client.read(("SLOW",)))
-        await until(lambda: server.has_received("SLOW"))
+        await wait_until(lambda: server.has_received("SLOW"))
         slow.cancel()
         assert await client.read(("ECHO", "next")) == [b"next"]
 
@@ -156,7 +162,7 @@ async def test_the_client_reconnects_when_a_killed_server_is_back(connect: Conne
     for _ in range(3):
         assert not await answers(client)
     await asyncio.to_thread(own_redis.start)
-    await until(lambda: answers(client), within_seconds=3)
+    await wait_until(lambda: answers(client), within_seconds=3)
     assert client.generation == 1, "a restarted server may have lost the latest counts, so the generation increases"
 
 
@@ -176,7 +182,7 @@ async def test_calls_to_a_hanging_server_fail_within_seconds(connect: Connect, o
     assert await asyncio.gather(*(answers(client) for _ in range(20))) == [False] * 20
     assert time.monotonic() - begin < 4
     own_redis.resume()
-    await until(lambda: answers(client))
+    await wait_until(lambda: answers(client))
     assert client.generation == 0, "the same server process still has all counts"
 
 
@@ -248,7 +254,7 @@ async def test_a_new_master_is_found_within_seconds(connect: Connect, own_redis_
     assert await answers(client)
     former, run_id = group.master(), client.run_id
     await asyncio.to_thread(former.kill)
-    await until(lambda: answers(client), within_seconds=5)
+    await wait_until(lambda: answers(client), within_seconds=5)
     assert (client.run_id != run_id, client.generation) == (True, 1)
 
 
@@ -280,4 +286,4 @@ async def test_the_number_of_replicas_is_updated(connect: Connect, own_redis_sen
 
     assert await replicas() == 2
     await asyncio.to_thread(group.replicas()[0].kill)
-    await until(is_one)
+    await wait_until(is_one)

@@ -2,7 +2,7 @@
 
 import asyncio
 import dataclasses
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import uuid4
@@ -318,6 +318,13 @@ class ManualClock:
 
     def advance(self, by: timedelta | float) -> None:
         self.now += by.total_seconds() if isinstance(by, timedelta) else by
+
+
+async def until(condition: Callable[[], bool], within_seconds: float = 2.0) -> None:
+    """Wait until the condition is true. Raises TimeoutError if it stays false."""
+    async with asyncio.timeout(within_seconds):
+        while not condition():
+            await asyncio.sleep(0.001)
 
 
 def _values_of(change: Change) -> dict[str, Any]:

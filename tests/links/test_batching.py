@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.local_servers.waiting import until
+from tests.links.fake_repository import until
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
 from urlshortener.links.batching import Batcher, PendingItem
 

@@ -9,8 +9,7 @@ from datetime import UTC, datetime, timedelta
 import msgspec
 import pytest
 
-from tests.links.fake_repository import NOON, FakeLinkRepository
-from tests.local_servers.waiting import until
+from tests.links.fake_repository import NOON, FakeLinkRepository, until
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links import idempotency_keys
 

@@ -1,6 +1,7 @@
 """The contract of LinkRepository, tested with every database."""
 
 import asyncio
+from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -21,7 +22,6 @@ from tests.links.stores import (
     opened,
     sqlite_store,
 )
-from tests.local_servers.waiting import until
 from urlshortener.database import migrations
 from urlshortener.database.base import Database
 from urlshortener.database.schema import idempotency_keys, links
@@ -610,6 +610,12 @@ async def test_a_cancelled_caller_does_not_cancel_the_write(store: SqlLinkReposi
                 await caller
     started = [f"code-{n}" for n in range(1, 5)]  # the first one was cancelled before it started
     await until(lambda: all_found(store, started))
+
+
+async def until(condition: Callable[[], Any]) -> None:
+    async with asyncio.timeout(5):
+        while not await condition():
+            await asyncio.sleep(0.01)
 
 
 async def all_found(store: SqlLinkRepository, codes: list[str]) -> bool:

@@ -7,9 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from tests.links.fake_repository import NOON, FakeLinkRepository, ManualClock, a_link
+from tests.links.fake_repository import NOON, FakeLinkRepository, ManualClock, a_link, until
 from tests.links.resolvers import OUTAGE, READS, STALE_MAX, move, started_resolver, target_of
-from tests.local_servers.waiting import until
 from urlshortener import telemetry
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links import resolver as resolver_module

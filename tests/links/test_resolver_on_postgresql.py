@@ -8,9 +8,8 @@ from datetime import timedelta
 
 import pytest
 
-from tests.links.fake_repository import NOON, a_draft
+from tests.links.fake_repository import NOON, a_draft, until
 from tests.local_servers.postgresql import Postgresql, PostgresqlPair
-from tests.local_servers.waiting import until
 from urlshortener import telemetry
 from urlshortener.database import postgresql as links_in_postgresql
 from urlshortener.database.postgresql_connect import Servers

@@ -7,9 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from tests.links.fake_repository import NOON, FakeLinkRepository, ManualClock, a_draft, a_link
+from tests.links.fake_repository import NOON, FakeLinkRepository, ManualClock, a_draft, a_link, until
 from tests.links.resolvers import OUTAGE, READS, move, started_resolver, target_of
-from tests.local_servers.waiting import until
 from urlshortener import telemetry
 from urlshortener.errors import CodeTaken, LinkChanged, OutcomeUnknown, StoreUnavailable
 from urlshortener.links import writer as link_writer

@@ -17,7 +17,6 @@ import httpx
 import pytest
 from starlette.types import Receive, Scope, Send
 
-from tests.local_servers.waiting import until
 from tests.web.raw_http import open_listener
 from urlshortener.server.lifecycle import serve
 from urlshortener.server.readiness import Readiness
@@ -70,7 +69,7 @@ class Service:
         )
 
     async def until_ready(self) -> None:
-        await until(lambda: self.readiness.is_ready)
+        await _until(lambda: self.readiness.is_ready)
 
 
 async def _nothing() -> None: ...
@@ -82,6 +81,12 @@ async def _hangs() -> None:
 
 async def _fails() -> None:
     raise RuntimeError("this always fails")
+
+
+async def _until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(10):
+        while not condition():
+            await asyncio.sleep(0.005)
 
 
 @pytest.fixture
@@ -106,7 +111,7 @@ async def test_during_a_stop_requests_are_finished_and_probes_answered_but_new_c
     async with httpx.AsyncClient() as client, httpx.AsyncClient() as other:
         assert (await other.get(f"{ops}/ready")).status_code == 200
         in_progress = asyncio.create_task(client.get(main))
-        await until(lambda: service.requests)
+        await _until(lambda: service.requests)
         _terminate()
         await _until_refused(main)
         assert (await other.get(f"{ops}/ready")).status_code == 503
@@ -157,7 +162,7 @@ async def test_a_stop_takes_no_longer_than_its_timeout_and_runs_every_cleanup_ev
     await service.until_ready()
     async with httpx.AsyncClient(timeout=10) as client:
         never_answered = asyncio.create_task(client.get(service.listeners[0].url))
-        await until(lambda: service.requests)
+        await _until(lambda: service.requests)
         started_at = time.monotonic()
         _terminate()
         assert await running == 0

@@ -123,3 +123,9 @@ async def connected_at(address: tuple[str, int]) -> AsyncIterator[Client]:
 def connected_to(client: Client) -> contextlib.AbstractAsyncContextManager[Client]:
     """Open another connection to the same listener."""
     return connected_at(client.writer.get_extra_info("peername"))
+
+
+async def until(condition: Any) -> None:
+    async with asyncio.timeout(TIMEOUT_SECONDS):
+        while not condition():
+            await asyncio.sleep(0.005)

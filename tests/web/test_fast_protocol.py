@@ -12,9 +12,8 @@ from typing import Any, cast
 
 import pytest
 
-from tests.local_servers.waiting import until
 from tests.web.conftest import Clock, FakeSpool
-from tests.web.raw_http import App, Client, connected, open_listener
+from tests.web.raw_http import App, Client, connected, open_listener, until
 from tests.web.server_pair import PROXIES, CachedLinks, request_for
 from urlshortener.events.spool.spool import Spool
 from urlshortener.events.visitor import Visitors

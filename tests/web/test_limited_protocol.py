@@ -9,8 +9,7 @@ from email.utils import parsedate_to_datetime
 
 import pytest
 
-from tests.local_servers.waiting import until
-from tests.web.raw_http import TIMEOUT_SECONDS, App, Client, connected, connected_to, open_listener
+from tests.web.raw_http import TIMEOUT_SECONDS, App, Client, connected, connected_to, open_listener, until
 from urlshortener.server import listener as listener_module
 from urlshortener.server.listener import Listener, accepting
 from urlshortener.web import limited_protocol
