@@ -24,9 +24,7 @@ _MAX_SHOWN_LINKS = 25  # as many as can be selected in the list
 
 def needs_target_form(form: Mapping[str, str]) -> bool:
     """Whether a form changes targets and the user has not confirmed a preview yet."""
-    is_confirmed = (
-        form.get("new_target") and form["new_target"] == form.get("previewed_target") and "preview" not in form
-    )
+    is_confirmed = form.get("new_target") and form["new_target"] == form.get("previewed_target")
     return form.get("action") == "set_target" and not is_confirmed
 
 
