@@ -1,7 +1,9 @@
 """The pages on which many links are created from a table, requested like from a browser without JavaScript."""
 
 import base64
+import csv
 import html
+import io
 import re
 import zlib
 from collections.abc import Sequence
@@ -44,6 +46,13 @@ async def send(browser: httpx.AsyncClient, fields: Fields, **others: str) -> htt
 
 async def check(browser: httpx.AsyncClient, table: str) -> httpx.Response:
     return await send(browser, [("table", table), ("file", "")])
+
+
+async def create(browser: httpx.AsyncClient, fields: Fields) -> list[dict[str, str]]:
+    """Submit a checked table, and return the rows of the CSV file with the new links."""
+    created = await send(browser, fields)
+    exported = await browser.get(created.headers["Location"] + "?csv")
+    return list(csv.DictReader(io.StringIO(exported.content.decode("utf-8-sig"))))
 
 
 def corrected(page: httpx.Response, wrong: str, right: str) -> Fields:
@@ -145,9 +154,24 @@ async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient
     assert "/dog was deleted, but is still reserved" in text
 
 
-async def test_an_invalid_url_gets_a_hint_about_its_utm_parameters(browser: httpx.AsyncClient) -> None:
-    page = await check(browser, "url,utm_source\nno address,mail\nno address,")
-    assert text_of(page).count("Keep the UTM parameters") == 1
+@pytest.mark.parametrize("url", ["no address", ""])
+async def test_a_corrected_url_keeps_the_utm_parameters_of_its_row(browser: httpx.AsyncClient, url: str) -> None:
+    page = await check(browser, f"url,code,title,tags,utm_source\n{url},cat,Cat,pets,mail")
+    [link] = await create(browser, corrected(page, url, "example.com/a#top"))
+    assert link["url"] == "https://example.com/a?utm_source=mail#top"
+
+
+async def test_a_row_with_only_utm_parameters_has_an_error(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,utm_medium\nexample.com,email\n,email")
+    assert "1 link cannot be created yet: row 3" in text_of(page)
+    assert "The URL is missing." in text_of(page)
+
+
+async def test_utm_parameters_are_kept_in_rows_that_are_corrected_later(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,utm_source\nexample.com/a,mail\nno address,poster")
+    rest = await send(browser, _Form(page.text).fields, valid="yes")
+    [link] = await create(browser, corrected(rest, "no address", "example.com/b"))
+    assert link["url"] == "https://example.com/b?utm_source=poster"
 
 
 async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: httpx.AsyncClient) -> None:
@@ -409,9 +433,9 @@ async def test_campaign_columns_are_added_to_the_url(browser: httpx.AsyncClient)
     checked = await check(browser, table)
     assert re.findall(r'<label for="column-\d">(\w+)<', checked.text) == ["Promotion"]
     chosen = await send(browser, [*_Form(checked.text).fields, ("column-0", "utm_campaign")], check="yes")
-    fields = dict(_Form(chosen.text).fields)
-    assert fields["url"] == "https://example.com/a?utm_source=poster&utm_campaign=spring"
-    assert fields["tags"] == "print"
+    [link] = await create(browser, _Form(chosen.text).fields)
+    assert link["url"] == "https://example.com/a?utm_source=poster&utm_campaign=spring"
+    assert link["tags"] == "print"
 
 
 @pytest.mark.parametrize(
@@ -428,8 +452,9 @@ async def test_campaign_columns_are_added_to_the_url(browser: httpx.AsyncClient)
 async def test_an_ambiguous_name_is_a_campaign_column_only_if_there_is_another_one(
     browser: httpx.AsyncClient, names: str, query: str, tags: str
 ) -> None:
-    fields = dict(_Form((await check(browser, f"url,{names}\nhttps://example.com/,a,b")).text).fields)
-    assert (fields["url"], fields["tags"]) == (f"https://example.com/{query}", tags)
+    page = await check(browser, f"url,{names}\nhttps://example.com/,a,b")
+    [link] = await create(browser, _Form(page.text).fields)
+    assert (link["url"], link["tags"]) == (f"https://example.com/{query}", tags)
 
 
 @pytest.mark.parametrize("names", ["Start,End", "Start date,end_date", "First day,Valid until"])
@@ -445,7 +470,8 @@ async def test_a_source_column_is_not_added_if_it_has_paths_or_the_url_has_a_sou
     browser: httpx.AsyncClient, source: str, url: str
 ) -> None:
     page = await check(browser, f"Source,Destination,Campaign\n{source},{url},")
-    assert dict(_Form(page.text).fields)["url"] == url
+    [link] = await create(browser, _Form(page.text).fields)
+    assert link["url"] == url
 
 
 @pytest.mark.parametrize(("language", "names"), [("ja", "リンク先,タイトル,タグ"), ("de", "Ziel,titel,Tags")])

@@ -31,7 +31,7 @@ PART_ROWS = 1_000
 MAX_ADDED_TAGS_LENGTH = 256
 ADVICE = Message("To create more, use the command `urlshortener import`.")
 
-COLUMNS = {
+_LINK_COLUMNS = {
     "url": Message("Target URL"),
     "code": Message("Short link (code)"),
     "title": Message("Title"),
@@ -44,8 +44,8 @@ COLUMNS = {
     "forward_path": Message("Subpages"),
     "enabled": Message("Enabled"),
 }
-CHOICES = {**COLUMNS, **{name: label for name, (label, _) in PARAMETERS.items()}}
-"""The fields that people can assign to an unknown column."""
+COLUMNS = {**_LINK_COLUMNS, **{name: label for name, (label, _) in PARAMETERS.items()}}
+"""The label of each column. UTM parameters have columns of their own, so that correcting a URL does not remove them."""
 
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
 _AMBIGUOUS_NAMES = {"source": "utm_source", "channel": "utm_source", "medium": "utm_medium", "campaign": "utm_campaign"}
@@ -119,7 +119,7 @@ class LinkTable:
         unused = []
         for place, column in enumerate(unknown):
             choice = "".join(form[f"column-{place}"])
-            if choice in CHOICES:
+            if choice in COLUMNS:
                 _use_column(cells, choice, column[1:])
             else:
                 unused.append(column)
@@ -165,9 +165,14 @@ class LinkTable:
 
     def links(self, zone: tzinfo) -> Mapping[int, NewLink | InvalidRequest]:
         """Return the link or the error of each row that is not empty, by its position."""
-        found = read_links(format_rows([self.columns, *self.rows]), zone)
+        columns = [name for name in self.columns if name in _LINK_COLUMNS]
+        values = (dict(zip(self.columns, row, strict=True)) for row in self.rows)
+        merged = (each | {"url": add_parameters(each["url"], each)} for each in values)
+        found = read_links(format_rows([columns, *([each[name] for name in columns] for each in merged)]), zone)
         tags = split_tags(self.added_tags)
-        return {row.number - 2: _complete(row.link, tags) for row in found}
+        links = {row.number - 2: _complete(row.link, tags) for row in found}
+        no_url = InvalidBody(Message("url is missing."), "url")  # for rows that have only UTM parameters
+        return {position: links.get(position, no_url) for position, row in enumerate(self.rows) if any(row)}
 
 
 def _unpack(text: str) -> _PackedRows:
@@ -189,13 +194,10 @@ def _read_column(text: str) -> Sequence[str]:
         return []
 
 
-def _use_column(cells: dict[str, list[str]], choice: str, column: Sequence[str]) -> None:
-    """Add a column to `cells` as one of CHOICES. Tags are added to the existing ones; other values replace them."""
-    name = "url" if choice in PARAMETERS else choice
+def _use_column(cells: dict[str, list[str]], name: str, column: Sequence[str]) -> None:
+    """Add a column to `cells` as one of COLUMNS. Tags are added to the existing ones; other values replace them."""
     pairs = itertools.zip_longest(cells.get(name, []), column, fillvalue="")
-    if choice in PARAMETERS:
-        cells[name] = [url and add_parameters(url, {choice: value}) for url, value in pairs]
-    elif choice == "tags":
+    if name == "tags":
         cells[name] = [", ".join(filter(None, pair)) for pair in pairs]
     else:
         cells[name] = [new or old for old, new in pairs]
@@ -223,22 +225,20 @@ def _parameter_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Mappin
 def _values(
     fields: Sequence[str | None], names: Sequence[str], parameters: Mapping[str, str], row: TableRow
 ) -> Mapping[str | None, str]:
-    """Return the cells of a row by their field. `parameters` has the columns whose cells are added to the URL."""
+    """Return the cells of a row by their field. `parameters` is the result of `_parameter_columns`."""
     values = dict(zip(fields, row.cells, strict=False))
-    url, campaign = values.get("url", ""), {}
-    present = parameters_of(url) if parameters else {}
+    present = parameters_of(values.get("url", "")) if parameters else {}
     for name, cell in zip(names, row.cells, strict=False):
         # A column with an ambiguous name does not replace a parameter of the URL.
         if name in parameters and not (name.lower() in _AMBIGUOUS_NAMES and parameters[name] in present):
-            campaign[parameters[name]] = cell
-    values["url"] = add_parameters(url, campaign)
+            values[parameters[name]] = cell
     return values
 
 
 def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[str]:
     """Replace the labels of the page with the names of their fields, unless the table already has that field."""
     unknown = unknown_columns(names)
-    missing = [column for column in COLUMNS if not any(find(name, [column]) for name in names)]
+    missing = [column for column in _LINK_COLUMNS if not any(find(name, [column]) for name in names)]
     labels = {**COLUMNS, "code": Message("Code")}  # spreadsheets use this name, not the longer label
     by_label = {translate(labels[column]).lower(): column for column in missing}
     fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}

@@ -22,7 +22,6 @@ from urlshortener.web.dashboard import IMPORT
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.import_table import (
     ADVICE,
-    CHOICES,
     COLUMNS,
     MAX_ADDED_TAGS_LENGTH,
     PART_ROWS,
@@ -282,7 +281,7 @@ async def _table_page(
         errors=messages,
         count=await asyncio.to_thread(sum, map(any, table.rows)),
         shown=_SHOWN_ROWS,
-        labels=CHOICES,
+        labels=COLUMNS,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
         problem=problem,
         created_url=created and f"{IMPORT}/{created}",
