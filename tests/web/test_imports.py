@@ -135,7 +135,7 @@ async def test_every_row_shows_its_error_and_nothing_is_created_until_all_are_co
     assert "4 links cannot be created yet: row 2, row 3, row 4, row 5." in text
     assert "/cat already leads to" in text
     assert "The code dog is used for several links here." in text
-    assert "The URL must start with" in text
+    assert "This is not a URL" in text
     again = await send(browser, corrected(page, "Cat", "lynx"))
     assert "3 links cannot be created yet" in text_of(again)
     assert codes_in(await browser.get("/ui")) == ["cat"]

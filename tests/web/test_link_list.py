@@ -135,7 +135,7 @@ async def test_a_form_with_an_error_keeps_the_selection_and_everything_typed(bro
     fields = {"action": "set_expired_url", "expired_url": "no address", "tag": "typed", "end": "2030-01-01"}
     page = await change(browser, "/ui/change?sort=changed", **fields, code="bee")
     assert page.status_code == 200
-    assert "The URL must start with" in text_of(page)
+    assert "This is not a URL" in text_of(page)
     assert re.findall(r'value="(\w+)" [^>]* checked>', page.text) == ["bee"]
     for value in ("no address", "typed", "2030-01-01"):
         assert f'value="{value}"' in page.text

@@ -103,7 +103,7 @@ async def test_all_options_of_a_link_can_be_changed(browser: httpx.AsyncClient, 
 @pytest.mark.parametrize(
     ("field", "value", "message"),
     [
-        ("url", "no address", "The URL must start with"),
+        ("url", "no address", "This is not a URL"),
         ("tags", "x" * 65, "A tag must have 1 to 64 characters"),
         ("note", "x" * 4097, "The note must have at most 4,096 characters"),
         ("starts_at", "tomorrow", "The start date is missing or invalid."),

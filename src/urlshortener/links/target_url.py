@@ -56,9 +56,7 @@ def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
     try:
         href = ada_url.normalize_url(text)
     except ValueError:
-        raise (
-            InvalidUrl(Message("This is not a valid URL.")) if _HAS_SCHEME.match(text) else _missing_scheme(schemes)
-        ) from None
+        raise _unparsable(text, schemes) from None
     scheme = href.partition(":")[0]
     if scheme not in schemes or scheme in UNSAFE_SCHEMES:
         raise _missing_scheme(schemes)
@@ -124,6 +122,14 @@ def is_safe_location(text: str) -> bool:
     the response, and some schemes can run scripts.
     """
     return len(text) <= MAX_TARGET_BYTES and _SAFE_LOCATION.fullmatch(text) is not None
+
+
+def _unparsable(text: str, schemes: Collection[str]) -> InvalidUrl:
+    if _HAS_SCHEME.match(text):
+        return InvalidUrl(Message("This is not a valid URL."))
+    if not any(character in text for character in ".:/"):  # adding a scheme would not help
+        return InvalidUrl(Message("This is not a URL. Enter one such as https://example.com/page."))
+    return _missing_scheme(schemes)
 
 
 def _missing_scheme(schemes: Collection[str]) -> InvalidUrl:
