@@ -150,3 +150,15 @@ async def test_an_invalid_target_stays_in_the_form(browser: httpx.AsyncClient, u
     page = await change(browser, action="set_target", new_target=url, code="mail")
     assert re.search(f'aria-invalid="true"[^>]* value="{url}"', page.text)
     assert "previewed_target" not in page.text
+
+
+async def test_the_target_stays_in_the_form_if_the_confirmed_change_fails(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    url = NEW + "b" * 5000
+    await created(shortener, code="cat", url=OLD)
+    preview = await change(browser, action="set_target", new_target=url, code="cat")
+    await shortener.patch("/api/v1/urls/cat", json={"url": f"{OLD}?utm_term={'a' * 5000}"})
+    page = await confirm(browser, preview, url)
+    assert "The target of cat would be longer" in text_of(page)
+    assert re.search(f'aria-invalid="true"[^>]* value="{url}"', page.text)

@@ -4,6 +4,7 @@ import dataclasses
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
+from functools import partial
 from typing import Any
 
 from starlette.datastructures import QueryParams
@@ -26,7 +27,7 @@ from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
 from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render, tag_url
-from urlshortener.web.dashboard.target_form import needs_target_form, read_target_change, show_target_form
+from urlshortener.web.dashboard.target_form import is_confirmed, read_target_change, show_target_form
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
@@ -179,18 +180,30 @@ class ChangePages:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":
             return _finished(view, form, await self._erase(principal, codes))
-        if needs_target_form(form):
-            return await show_target_form(
-                self._links, principal, view, form, codes, own_hosts=own_hosts, now=self._now()
-            )
-        if not codes:
-            return await self._change_all(principal, view, form, _read_change(form, view), own_hosts)
-        return await self._change_selected(principal, view, form, codes, own_hosts)
+        if form.get("action") == "set_target" and "cursor" not in form:
+            return await self._change_target(principal, view, form, codes, own_hosts)
+        return await self._apply(principal, view, form, codes, own_hosts)
 
-    async def _change_selected(
+    async def _change_target(
+        self, principal: Principal, view: ListView, form: Mapping[str, str], codes: Sequence[str], own_hosts: OwnHosts
+    ) -> Response:
+        """Apply a target whose preview was confirmed. Otherwise, or after an error, show the form."""
+        show_form = partial(
+            show_target_form, self._links, principal, view, form, codes, own_hosts=own_hosts, now=self._now()
+        )
+        if not is_confirmed(form):
+            return await show_form()
+        try:
+            return await self._apply(principal, view, form, codes, own_hosts)
+        except InvalidRequest as error:
+            return await show_form(error=error)
+
+    async def _apply(
         self, principal: Principal, view: ListView, form: Mapping[str, str], codes: Sequence[str], own_hosts: OwnHosts
     ) -> Response:
         change = _read_change(form, view)
+        if not codes:
+            return await self._change_all(principal, view, form, change, own_hosts)
         toggled = await self._toggled_codes(principal, codes, change)
         count = (await self._links.change_many(principal, codes, change, own_hosts)).count
         if change.delete:  # the list offers to restore them

@@ -22,10 +22,9 @@ from urlshortener.web.dashboard.render import render
 _MAX_SHOWN_LINKS = 25  # as many as can be selected in the list
 
 
-def needs_target_form(form: Mapping[str, str]) -> bool:
-    """Whether a form changes targets and the user has not confirmed a preview yet."""
-    is_confirmed = form.get("new_target") and form["new_target"] == form.get("previewed_target")
-    return form.get("action") == "set_target" and not is_confirmed
+def is_confirmed(form: Mapping[str, str]) -> bool:
+    """Whether the user has confirmed a preview of the target in this form."""
+    return bool(form.get("new_target")) and form["new_target"] == form.get("previewed_target")
 
 
 def read_target_change(form: Mapping[str, str]) -> BulkChange:
@@ -44,24 +43,26 @@ async def show_target_form(
     *,
     own_hosts: OwnHosts,
     now: datetime,
+    error: InvalidRequest | None = None,
 ) -> Response:
     """Show the current targets, and the new ones if the form has a valid URL. Raises InvalidRequest.
 
-    Without `codes`, the form is for all links that match the filters of the view.
+    Without `codes`, the form is for all links that match the filters of the view. `error` is the reason why a
+    confirmed change has failed.
     """
     selection = LinkFilter(codes=tuple(filter(is_link_key, codes))) if codes else view.selection
     links = (await service.list(principal, _MAX_SHOWN_LINKS, selection=selection)).links
     if not links:
         raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
-    previews, errors = {}, {}
-    if "new_target" in form:
+    previews = {}
+    if "new_target" in form and error is None:
         try:
             targets = service.preview_targets(links, read_target_change(form), own_hosts)
             previews = {
                 link.code: describe_url_change(link.target, new) for link, new in zip(links, targets, strict=True)
             }
-        except InvalidRequest as error:
-            errors = {"new_target": error_message(error)}
+        except InvalidRequest as preview_error:
+            error = preview_error
     back_url = view.url_of(HOME, selected=codes)
     response = await render(
         "change_target.html",
@@ -70,7 +71,7 @@ async def show_target_form(
         total=len(links) if codes else await service.count(principal, selection),
         new_target=form.get("new_target", ""),
         previews=previews,
-        errors=errors,
+        errors={"new_target": error_message(error)} if error else {},
         asked_at=now.isoformat(),
         view=view,
         states=STATES,
