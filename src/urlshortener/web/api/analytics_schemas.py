@@ -17,6 +17,7 @@ from urlshortener.web.api.problem_schema import OMITTED
 
 Dimension = Literal["source", "country", "browser", "system", "device", "city"]
 
+_ACCESS_COUNT = "All redirects, including those of bots. Subtract `bots` to get the dashboard's “Clicks by people”."
 _START = "A time with a time zone, or a date. Default: 24 hours before the end, or 30 days for interval=day."
 _END = "A time with a time zone, or a date (exclusive). Default: now."
 
@@ -55,7 +56,7 @@ class Totals:
 
     start: date
     end: Annotated[date, Field(description="The day after the last day.")]
-    access_count: Annotated[int, Field(description="All redirects, including those of bots.")]
+    access_count: Annotated[int, Field(description=_ACCESS_COUNT)]
     bots: int
     visitors: int
 
@@ -81,7 +82,7 @@ class LinkAnalytics:
     """How often a link was followed. `start`, `end` and `previous` are present only if a period was requested."""
 
     code: str
-    access_count: Annotated[int, Field(description="All redirects, including those of bots.")]
+    access_count: Annotated[int, Field(description=_ACCESS_COUNT)]
     last_accessed_at: Annotated[
         datetime | None, Field(description="The last redirect ever, even if it is outside the period.")
     ]
@@ -132,7 +133,7 @@ class Summary:
     as_of: datetime
     start: date
     end: Annotated[date, Field(description="The day after the last day.")]
-    access_count: Annotated[int, Field(description="All redirects, including those of bots.")]
+    access_count: Annotated[int, Field(description=_ACCESS_COUNT)]
     bots: int
     visitors: Annotated[int, Field(description="The sum of each link's distinct visitors on each day, including bots.")]
     previous: Annotated[Totals, Field(description="The previous period. Omitted if its counts were deleted.")] = OMITTED
