@@ -420,7 +420,7 @@ def test_a_search_highlights_its_words_and_can_be_removed(chromium: Browser, sys
         assert page.evaluate(highlighted) == []
 
 
-def test_a_phone_shows_the_title_beside_the_code_and_the_target_below(chromium: Browser, system: System) -> None:
+def test_a_phone_shows_the_code_the_title_and_the_target_on_separate_lines(chromium: Browser, system: System) -> None:
     create_link(system, "https://example.com/day?utm_source=flyer", code="day", title="Open day", tags=["two lines"])
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
@@ -432,7 +432,7 @@ def test_a_phone_shows_the_title_beside_the_code_and_the_target_below(chromium: 
             page.locator(f".links {part}").bounding_box() for part in ("a >> nth=0", ".title", ".target")
         )
         assert code and title and target
-        assert title["y"] < code["y"] + code["height"] <= target["y"]
+        assert code["y"] + code["height"] <= title["y"] <= target["y"] - title["height"]
         page.get_by_role("button", name="More actions").click()
         page.get_by_role("button", name="Disable", exact=True).click()
         expect(page.locator(".links .tag:visible")).to_have_text(["two lines"])  # only changed links show their tags
