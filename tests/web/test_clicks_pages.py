@@ -196,6 +196,26 @@ async def test_the_list_of_tags_shows_30_days_instead_of_older_ones(campaign: ht
     all_links = await campaign.get(f"/ui/clicks?{query}")
     tags = await campaign.get(follow(all_links, "Clicks by tag or campaign"))
     assert "Oct 25 – Nov 23, 2026" in text_of(tags)
+    assert "a more recent period is shown" in tags.text
+
+
+async def test_an_old_bookmark_of_a_tag_shows_a_recent_period(campaign: httpx.AsyncClient) -> None:
+    path = "/ui/tags/pets?from=2026-03-01&to=2026-03-05"
+    text = text_of(await campaign.get(path))
+    assert "a more recent period is shown" in text and "Oct 25 – Nov 23, 2026" in text
+    assert "a more recent period is shown" not in (await campaign.get("/ui/tags/pets?period=all")).text
+    assert (await campaign.get(f"{path}&csv=clicks")).status_code == 422
+
+
+@pytest.mark.parametrize(
+    ("first", "last", "is_extended"),
+    [("03-05", "03-31", True), ("03-01", "03-30", True), ("03-01", "03-31", False), ("11-05", "12-31", False)],
+)
+async def test_a_page_says_if_it_has_extended_the_chosen_dates(
+    campaign: httpx.AsyncClient, first: str, last: str, is_extended: bool
+) -> None:
+    page = await campaign.get(f"/ui/clicks?from=2026-{first}&to=2026-{last}")
+    assert ("extended to whole months" in page.text) == is_extended
 
 
 @pytest.mark.parametrize("query", ["/pets?total=1", "/pets?csv=links", "?period=7d&csv=tags"])
@@ -339,9 +359,11 @@ async def test_hours_are_shown_in_the_time_zone_of_the_reader(campaign: httpx.As
 @pytest.mark.parametrize("path", ["/ui/links/cat", "/ui/clicks", "/ui/tags/pets"])
 async def test_the_date_fields_offer_only_days_that_can_be_shown(campaign: httpx.AsyncClient, path: str) -> None:
     [(first, last)] = re.findall('id="from"[^>]* min="([^"]+)" max="([^"]+)"', (await campaign.get(path)).text)
-    assert (await campaign.get(f"{path}?from={first}&to={last}")).status_code == 200
+    page = await campaign.get(f"{path}?from={first}&to={last}")
+    assert page.status_code == 200 and "a more recent period is shown" not in page.text
     earlier = date.fromisoformat(first) - timedelta(days=1)
-    assert (await campaign.get(f"{path}?from={earlier}&to={last}")).status_code == 422
+    page = await campaign.get(f"{path}?from={earlier}&to={last}")
+    assert "a more recent period is shown" in page.text if "tags" in path else page.status_code == 422
 
 
 async def test_the_page_of_all_links_shows_those_with_the_most_clicks(campaign: httpx.AsyncClient) -> None:

@@ -92,6 +92,7 @@ class GroupPages:
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
             view=view,
             dates=period and format_period(period),
+            is_period_replaced=self._is_too_old_for_tags(request),
             periods={**self._clicks.group_periods(), "": Message("All time")},
             days=self._clicks.available_days(is_group=True),
         )
@@ -117,11 +118,16 @@ class GroupPages:
         return {**row, "note": "Only the most clicked links are included."} if group.is_capped else row
 
     def _view_of_tags(self, request: Request) -> View:
-        """The page of all links can show older days than a tag. Replace such a period with the longest possible one."""
+        """Return the requested view. A period that is too old is replaced with the longest possible one."""
+        if self._is_too_old_for_tags(request):
+            return View(TAGS, list(self._clicks.group_periods())[-1])
+        return View.read(TAGS, request.query_params, "")
+
+    def _is_too_old_for_tags(self, request: Request) -> bool:
+        """Whether the requested period has merged months. It may come from a bookmark or the page of all links."""
         periods, (first_day, _) = self._clicks.group_periods(), self._clicks.available_days(is_group=True)
         view = View.read(TAGS, request.query_params, "")
-        is_too_old = view.dates[0] < first_day if view.dates else view.period not in ("", *periods)
-        return View(TAGS, list(periods)[-1]) if is_too_old else view
+        return view.dates[0] < first_day if view.dates else view.period not in ("", *periods)
 
     async def show_tag(self, request: Request, principal: Principal) -> Response:
         """Show the clicks on the links with a tag. With the parameter `total`, send cells for the list of tags."""
@@ -136,6 +142,9 @@ class GroupPages:
             return await render("unknown_tag.html", status=404, tag=tag)
         periods = self._clicks.group_periods()
         view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], [*periods, ALL_TIME])
+        is_page = not (is_partial(request) or "csv" in request.query_params)
+        if is_page and self._is_too_old_for_tags(request):
+            view = replace(view, period=list(periods)[-1], dates=None)
         if view.period == ALL_TIME:
             view = replace(view, all_time_start=await self._start_of_all_time(principal, group))
             if view.all_time_start is None:
@@ -191,6 +200,7 @@ class GroupPages:
             periods={**self._clicks.group_periods(), ALL_TIME: Message("All time")} if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None),
             group=group,
+            is_period_replaced=group is not None and self._is_too_old_for_tags(request),
             is_renamed="renamed" in request.query_params,
             is_editing="edit" in request.query_params,
             campaign_link=group and find_campaign_link(links.values(), group.tag),
