@@ -419,7 +419,7 @@ async def test_the_form_for_undoing_a_whole_change_opens_the_sections_that_it_cl
 async def test_the_row_of_a_creation_marks_the_target_only_if_it_has_changed(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", note="added later")
-    assert "admin created cat example.com/ Disable" in text_of(await browser.get("/ui/activity"))
+    assert "admin created cat example.com/ More" in text_of(await browser.get("/ui/activity"))
 
 
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
@@ -516,6 +516,7 @@ async def test_an_invalid_cursor_leads_to_the_first_page(browser: httpx.AsyncCli
     [
         ("https://a.example/p?x=1&y=3", ["&y=2", "&y=3"]),
         ("https://a.example/q?x=1&y=2", ["/p", "/q"]),
+        ("https://a.example/q?x=1&y=3", ["/p", "&y=2", "/q", "&y=3"]),
         ("https://a.example/p?x=1&y=2&y=2", ["&y=2"]),
         ("https://a.example.evil.example/p?x=1&y=2", ["https://a.example", "https://a.example.evil.example"]),
     ],

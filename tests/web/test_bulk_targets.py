@@ -162,3 +162,16 @@ async def test_the_target_stays_in_the_form_if_the_confirmed_change_fails(
     page = await confirm(browser, preview, url)
     assert "The target of cat would be longer" in text_of(page)
     assert re.search(f'aria-invalid="true"[^>]* value="{url}"', page.text)
+
+
+async def test_the_preview_shows_a_difference_at_the_end_of_a_long_url(browser: httpx.AsyncClient) -> None:
+    url = OLD + "p" * 300
+    await shorten(browser, f"{url}?v=1", code="cat")
+    preview = await change(browser, action="set_target", new_target=f"{url}?v=2", code="cat")
+    assert re.findall("<(?:del|ins)>([^<]*)", preview.text) == ["?v=1", "?v=2"]
+
+
+async def test_the_preview_says_if_a_target_stays_the_same(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, OLD, code="cat", title="Cats")
+    preview = await change(browser, action="set_target", new_target=OLD, code="cat")
+    assert f"/cat Cats No change: {OLD}" in text_of(preview)

@@ -4,7 +4,7 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, tzinfo
-from itertools import accumulate, chain, starmap, takewhile
+from itertools import accumulate, chain, groupby, starmap, takewhile
 from operator import eq
 from typing import Any
 
@@ -24,6 +24,8 @@ from urlshortener.web.translation import local_end, local_time, translate, trans
 
 _MAX_LENGTH = 200  # of a value
 _MAX_LENGTH_OF_PAGE = 4_000  # of all values
+_MAX_COMMON_LENGTH = 120  # of the prefix that two long URLs share
+_CONTEXT_LENGTH = 20  # the part of this prefix that is shown before the difference
 _URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own
 _TWO_VALUES = Markup('<span class="changed-url urls">{} <span>{}</span> {} <span>{}</span></span>')
 _URL_PART = re.compile("^[^/]*//[^/?#]*|.[^?&#]*", re.DOTALL)  # the origin, the path, or a parameter
@@ -150,24 +152,46 @@ def _compare_urls(label: str, before: str, after: str, *, for_undo: bool) -> Mes
 
 def describe_url_change(current: str, new: str) -> Markup:
     """Return a URL and its planned replacement as HTML, with their differences marked."""
+    if new == current:
+        return _URL.format(translate(Message("No change: %(url)s", url=truncate(new, _MAX_LENGTH))))
     return _two_urls(Message("Now:"), current, Message("Will be:"), new)
 
 
 def _two_urls(old_label: Message, old: str, new_label: Message, new: str) -> Markup:
+    old, new = _shorten_common_start(old, new)
     removed, added = _mark_differences(old, new, "del"), _mark_differences(new, old, "ins")
     return _TWO_VALUES.format(translate(old_label), removed, translate(new_label), added)
 
 
+def _shorten_common_start(old: str, new: str) -> tuple[str, str]:
+    """Omit the middle of a long common prefix, so that the first difference is not cut off."""
+    common = _count_equal(old, new)
+    if common <= _MAX_COMMON_LENGTH or max(len(old), len(new)) <= _MAX_LENGTH:
+        return old, new
+    start = f"{old[: _MAX_COMMON_LENGTH - _CONTEXT_LENGTH]}…"
+    return start + old[common - _CONTEXT_LENGTH :], start + new[common - _CONTEXT_LENGTH :]
+
+
 def _mark_differences(url: str, other: str, element: str) -> Markup:
-    """Return a shortened URL as HTML. The element wraps everything from the first to the last part that differs."""
+    """Return a shortened URL as HTML. The element wraps the parts that differ."""
+    shown = _URL_PART.findall(truncate(url, _MAX_LENGTH))
+    # If a difference is cut off, mark the part with the ellipsis.
+    marked = {min(position, len(shown) - 1) for position in _find_differences(url, other)}
+    groups = []
+    for is_marked, positions in groupby(range(len(shown)), marked.__contains__):
+        text = _BREAK.join(shown[position] for position in positions)
+        groups.append(Markup("<{0}>{1}</{0}>").format(element, text) if is_marked else text)
+    return _BREAK.join(groups)
+
+
+def _find_differences(url: str, other: str) -> Sequence[int]:
+    """Return the positions of the parts that `other` lacks. If there are none, return those that were moved."""
     parts, others = _URL_PART.findall(url), _URL_PART.findall(other)
     start = _count_equal(parts, others)
     end = len(parts) - _count_equal(reversed(parts[start:]), reversed(others[start:]))
-    shown = _URL_PART.findall(truncate(url, _MAX_LENGTH))
-    if start < end:
-        start = min(start, len(shown) - 1)  # if the difference is cut off, mark the part with the ellipsis
-        shown[start:end] = [Markup("<{0}>{1}</{0}>").format(element, _BREAK.join(shown[start:end]))]
-    return _BREAK.join(shown)
+    known = {part.lstrip("?&") for part in others}
+    changed = range(start, end)
+    return [position for position in changed if parts[position].lstrip("?&") not in known] or changed
 
 
 def _count_equal(parts: Iterable[str], others: Iterable[str]) -> int:
