@@ -161,6 +161,16 @@ async def test_a_corrected_url_keeps_the_utm_parameters_of_its_row(browser: http
     assert link["url"] == "https://example.com/a?utm_source=mail#top"
 
 
+@pytest.mark.parametrize(
+    ("second_row", "tag"), [("Winter Sale,", "winter sale"), ("Spring,", ""), (",", ""), ("Winter Sale,print", "")]
+)
+async def test_the_campaign_of_all_rows_is_suggested_as_a_tag(
+    browser: httpx.AsyncClient, second_row: str, tag: str
+) -> None:
+    page = await check(browser, f"url,utm_campaign,tags\nexample.com/a,Winter Sale,\nexample.com/b,{second_row}")
+    assert ("added_tags", tag) in _Form(page.text).fields
+
+
 async def test_a_row_with_only_utm_parameters_has_an_error(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,utm_medium\nexample.com,email\n,email")
     assert "1 link cannot be created yet: row 3" in text_of(page)
@@ -442,7 +452,7 @@ async def test_campaign_columns_are_added_to_the_url(browser: httpx.AsyncClient)
     ("names", "query", "tags"),
     [
         ("Source,Campaign", "?utm_source=a&utm_campaign=b", "b"),
-        ("Campaign medium,Campaign Name", "?utm_medium=a&utm_campaign=b", ""),
+        ("Campaign medium,Campaign Name", "?utm_medium=a&utm_campaign=b", "b"),
         ("utm_campaign,Campaign", "?utm_campaign=a", "b"),
         ("Channel,Medium", "?utm_source=a&utm_medium=b", ""),
         ("Title,Campaign", "", "b"),

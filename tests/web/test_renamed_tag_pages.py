@@ -74,3 +74,8 @@ async def test_a_new_link_leads_to_the_clicks_of_its_campaign(browser: httpx.Asy
     created = await shorten(browser, "https://example.com/", **CAMPAIGN)
     page = await browser.get(created.headers["Location"])
     assert "Clicks by tag or campaign: spring" in text_of(page) and 'href="/ui/tags/spring"' in page.text
+
+
+async def test_an_import_suggests_the_new_name(browser: httpx.AsyncClient) -> None:
+    page = await browser.post("/ui/import", files={"table": (None, "url,utm_campaign\nexample.com,sale")})
+    assert 'name="added_tags" value="spring"' in page.text

@@ -142,6 +142,13 @@ class LinkTable:
         """The name of each unknown column, and the value of the form field that contains the column."""
         return [(column[0], format_rows([column]).strip()) for column in self.unused]
 
+    @property
+    def untagged_campaign(self) -> str:
+        """The value of the column `utm_campaign`, if it is the same in all rows and no row has tags."""
+        cells = dict(zip(self.columns, zip(*self.rows, strict=True), strict=True))
+        campaigns = set(cells.get("utm_campaign", ()))
+        return campaigns.pop() if len(campaigns) == 1 and not any(cells.get("tags", ())) else ""
+
     def first_part(self) -> "LinkTable":
         """Return the rows that one request handles."""
         return dataclasses.replace(self.only(range(len(self.rows))[:PART_ROWS]), warnings=self.warnings)

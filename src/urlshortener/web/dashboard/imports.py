@@ -28,7 +28,7 @@ from urlshortener.web.dashboard.import_table import (
     LinkTable,
 )
 from urlshortener.web.dashboard.link_counts import ExportedClicks
-from urlshortener.web.dashboard.link_form import error_messages, taken_code_error
+from urlshortener.web.dashboard.link_form import as_tag, error_messages, taken_code_error
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
@@ -111,10 +111,17 @@ class ImportPages:
             return await _form(error=_TOO_LARGE)
         try:
             table = await asyncio.to_thread(LinkTable.read, content)
+            table = await self._with_campaign_tag(principal, table)
             errors = await self._check(request, principal, table)
         except InvalidRequest as error:
             return await _form(_decode(texts.get("table", b"")), error.message)
         return await _table_page(table, _Import(), errors)
+
+    async def _with_campaign_tag(self, principal: Principal, table: LinkTable) -> LinkTable:
+        """Suggest the campaign of a table as a tag, so that the campaign has a report."""
+        tag = as_tag(await asyncio.to_thread(lambda: table.untagged_campaign))
+        renamed = tag and await self._links.find_new_tag_name(principal, tag)
+        return dataclasses.replace(table, added_tags=renamed or tag)
 
     async def show_links(self, request: Request, principal: Principal) -> Response:
         """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""

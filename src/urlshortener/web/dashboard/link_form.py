@@ -105,7 +105,7 @@ def suggest_code(typed: str) -> str | None:
 
 def parameter_tags(parameters: Mapping[str, str]) -> set[str]:
     """Return the tags that the campaign and its source can become."""
-    return {tag for name in _TAG_CHECKBOXES.values() if (tag := _as_tag(parameters.get(name, "")))}
+    return {tag for name in _TAG_CHECKBOXES.values() if (tag := as_tag(parameters.get(name, "")))}
 
 
 def _tags_of(form: Mapping[str, str], renamed: Mapping[str, str]) -> list[str]:
@@ -115,10 +115,10 @@ def _tags_of(form: Mapping[str, str], renamed: Mapping[str, str]) -> list[str]:
     """
     typed = _read_tags(form)
     chosen = parameter_tags({name: form.get(name, "") for box, name in _TAG_CHECKBOXES.items() if form.get(box)})
-    return [*typed, *(renamed.get(tag, tag) for tag in chosen.difference(map(_as_tag, typed)))]
+    return [*typed, *(renamed.get(tag, tag) for tag in chosen.difference(map(as_tag, typed)))]
 
 
-def _as_tag(value: str) -> str:
+def as_tag(value: str) -> str:
     """Return the tag for the value of a parameter, or an empty string if that tag would be invalid."""
     try:
         return normalise_tag(" ".join(split_tags(value))[:MAX_TAG_LENGTH])
@@ -139,7 +139,7 @@ def similar_link_form(link: Link, renamed: Mapping[str, str], zone: tzinfo, now:
     `read_new_link`.
     """
     url, parameters = split_parameters(link.target)
-    campaign, source = _as_tag(parameters.get("utm_campaign", "")), _as_tag(parameters.get("utm_source", ""))
+    campaign, source = as_tag(parameters.get("utm_campaign", "")), as_tag(parameters.get("utm_source", ""))
     campaign_tag, source_tag = renamed.get(campaign, campaign), renamed.get(source, source)
     title = " ".join((link.title or "").splitlines())
     end = link.expires_at if link.expires_at and link.expires_at > now else None
