@@ -465,3 +465,13 @@ async def test_the_tag_of_the_filter_comes_first_in_a_row(browser: httpx.AsyncCl
 async def test_a_tag_that_matches_the_search_comes_first_in_a_row(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", tags="a, b, c, zebra crossing")
     assert "zebra crossing a b and 1 more" in text_of(await browser.get("/ui?q=Zebra+example"))
+
+
+@pytest.mark.parametrize(
+    ("query", "urls"), [("", ["/ui/clicks?period=30d"]), ("tag=pets", ["/ui/tags/pets?period=30d"]), ("q=cat", [])]
+)
+async def test_the_heading_of_recent_clicks_leads_only_to_a_ranking_of_the_same_links(
+    browser: httpx.AsyncClient, query: str, urls: list[str]
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat", tags="pets")
+    assert re.findall('<a class="trend" href="([^"]*)"', (await browser.get(f"/ui?{query}")).text) == urls

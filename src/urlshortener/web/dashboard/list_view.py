@@ -117,6 +117,11 @@ class ListView:
         return any((self.tag, self.domain, self.target, self.created_by, self.since, self.until))
 
     @property
+    def has_ranking(self) -> bool:
+        """Whether another page ranks the same links by their recent clicks. Only tags and all links have one."""
+        return not dataclasses.replace(self, tag="").is_filtered
+
+    @property
     def selection(self) -> LinkFilter:
         """The filter for this view."""
         text = self.q if any(search_words(self.q)) else ""
