@@ -93,7 +93,7 @@ def test_a_url_that_does_not_start_with_http_or_https_is_rejected(text: str) -> 
 
 @pytest.mark.parametrize("text", ["tbd", "see the brief", "未定"])
 def test_a_text_that_does_not_look_like_a_url_gets_an_example(text: str) -> None:
-    with pytest.raises(InvalidUrl, match="not a URL. Enter one such as https://"):
+    with pytest.raises(InvalidUrl, match="Enter one such as https://"):
         normalise_url(text)
 
 

@@ -100,7 +100,7 @@ async def test_a_chosen_language_overrides_that_of_the_browser(visitor: httpx.As
 
 async def test_errors_of_forms_are_translated(browser: httpx.AsyncClient) -> None:
     browser.headers["Accept-Language"] = "de"
-    assert "Die URL muss mit https:// oder http:// beginnen." in text_of(await shorten(browser, "cat"))
+    assert "Die URL muss mit https:// oder http:// beginnen." in text_of(await shorten(browser, "/cat"))
     assert "Der Titel darf höchstens" in text_of(await shorten(browser, URL, title="x" * 5000))
     await shorten(browser, URL, code="cat")
     assert "Der Kurzlink /cat führt bereits zu" in text_of(await shorten(browser, URL, code="cat"))
