@@ -63,3 +63,28 @@ def test_other_actions_are_refused_while_a_link_is_being_skipped(
         page.unroute("**/undo/skip?*")  # continues the request
         expect(page.get_by_text("will not be changed")).to_be_visible()
         assert is_enabled(system, code)
+
+
+def test_an_incomplete_year_is_not_sent_and_cannot_be_confirmed(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        open_preview(page, system)
+        urls: list[str] = []
+        page.on("request", lambda request: urls.append(request.url))
+        page.get_by_label("Undo their changes since").fill("0202-01-01T00:00")
+        expect(page.get_by_role("button", name="Undo their changes")).to_be_hidden()
+        page.get_by_label("Undo their changes since").fill("2020-01-01T00:00")
+        expect(page.get_by_role("button", name="Undo their changes since Jan 1, 2020")).to_be_visible()
+        assert not any("since=0202" in url for url in urls)
+
+
+def test_the_focus_stays_in_its_row_after_an_action_in_the_activity(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/activity?each=1")
+        row = page.get_by_role("listitem").filter(has_text=f"created {code}")
+        row.get_by_text("More", exact=True).press("Enter")
+        row.get_by_role("button", name=f"Disable {code}").press("Enter")
+        expect(row).to_contain_text("now disabled")
+        expect(row).to_be_focused()

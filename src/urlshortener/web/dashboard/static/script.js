@@ -399,7 +399,8 @@ document.addEventListener("htmx:afterSettle", (event) => {
   if (first || didBulkAction) document.activeElement.blur(); // htmx has returned the focus to the form
   const row = staysInList ? listedLinks()[lastRow] : null;
   const period = event.detail.requestConfig.elt.closest(".periods") && currentPeriod();
-  const start = saved ?? first ?? row ?? period ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
+  const change = document.getElementById(event.detail.requestConfig.elt.closest(".of-day form")?.closest("li").id);
+  const start = saved ?? first ?? row ?? period ?? change ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
   const result = document.querySelector("p.message, #undo:not(:focus-within) p, #saved")?.firstChild;
   const messages = [result, document.querySelector("main p[role=alert]")];
   setTimeout(() => {
