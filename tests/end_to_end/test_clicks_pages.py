@@ -55,7 +55,7 @@ def test_the_tabs_of_a_link_keep_the_period_and_ask_about_unsaved_settings(chrom
         page.once("dialog", lambda question: question.dismiss())
         with page.expect_event("dialog"):
             tabs.get_by_text("History").click()
-        page.get_by_role("button", name="Save").first.click()
+        page.get_by_role("button", name="Save").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Not saved yet")
         tabs.get_by_text("Clicks").click()
         expect(page.get_by_role("link", name="7 days")).to_have_attribute("aria-current", "true")
@@ -80,7 +80,7 @@ def test_the_settings_show_the_target_that_will_be_saved(
         page.get_by_label("Target URL").fill(address)
         page.get_by_label("Campaign medium").fill("print")
         expect(page.get_by_text("The short link will lead to")).to_have_text(f"The short link will lead to {target}")
-        page.get_by_role("button", name="Save").first.click()
+        page.get_by_role("button", name="Save").click()
         expect(page.locator(".link-header .target")).to_have_text(f"leads to {target}")
 
 
@@ -119,11 +119,11 @@ def test_a_form_can_be_sent_again_after_signing_in(chromium: Browser, system: Sy
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
         page.get_by_label("Title").fill("Typed before")
         page.context.clear_cookies()
-        page.get_by_role("button", name="Save").first.click()
+        page.get_by_role("button", name="Save").click()
         expect(page.get_by_text("Sign in again in another tab")).to_be_visible()
         sign_in(page.context.new_page(), system)
         if has_script:
-            page.get_by_role("button", name="Save").first.click()
+            page.get_by_role("button", name="Save").click()
         else:
             page.reload()
         expect(page.get_by_role("heading", level=1)).to_have_text("Typed before")

@@ -21,7 +21,7 @@ def tag_buttons(page: Page) -> Locator:
 
 
 def save(page: Page) -> None:
-    page.get_by_role("button", name="Save").first.click()
+    page.get_by_role("button", name="Save").click()
     expect(page.get_by_text("Saved.")).to_be_visible()
 
 
@@ -124,7 +124,7 @@ def test_tags_can_be_typed_while_the_settings_are_saved(chromium: Browser, syste
     with new_page(chromium) as page:
         field, held = open_settings(page, system, code), hold_next(page, f"/ui/links/{code}")
         field.fill("one, two")
-        page.get_by_role("button", name="Save").first.click()
+        page.get_by_role("button", name="Save").click()
         field.press_sequentially("\nthree\nfo")
         release(page, held)
         expect(page.locator(".link-header .tag")).to_have_text(["one", "two"])
