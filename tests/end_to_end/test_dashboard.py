@@ -529,3 +529,16 @@ def test_a_new_user_sees_the_first_click_within_a_minute(chromium: Browser, tmp_
                 assert time.monotonic() - started_at < 60
         finally:
             process.terminate()
+
+
+def test_the_url_of_an_import_stays_readable_beside_all_utm_columns(chromium: Browser, system: System) -> None:
+    cells = "url,utm_source,utm_medium,utm_campaign,utm_term,utm_content\nexample.com,a,b,c,d,e"
+    with new_page(chromium, viewport={"width": 1000, "height": 800}) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.get_by_role("button", name="Deutsch").click()  # its headings are the longest
+        expect(page.locator("html")).to_have_attribute("lang", "de")
+        page.locator("#table").fill(cells)
+        page.locator("form:has(#table) button").click()
+        expect(page.locator("[name=utm_content]")).to_be_in_viewport(ratio=1)
+        assert page.locator("[name=url]").evaluate("(field) => field.offsetWidth") > 180

@@ -91,9 +91,9 @@ def test_a_url_that_does_not_start_with_http_or_https_is_rejected(text: str) -> 
         normalise_url(text)
 
 
-@pytest.mark.parametrize("text", ["tbd", "see the brief", "未定"])
+@pytest.mark.parametrize("text", ["tbd", "tbd?utm_source=news.example", "see the brief", "未定"])
 def test_a_text_that_does_not_look_like_a_url_gets_an_example(text: str) -> None:
-    with pytest.raises(InvalidUrl, match="Enter one such as https://"):
+    with pytest.raises(InvalidUrl, match="Enter a URL such as https://"):
         normalise_url(text)
 
 

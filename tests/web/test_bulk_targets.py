@@ -164,11 +164,14 @@ async def test_the_target_stays_in_the_form_if_the_confirmed_change_fails(
     assert re.search(f'aria-invalid="true"[^>]* value="{url}"', page.text)
 
 
-async def test_the_preview_shows_a_difference_at_the_end_of_a_long_url(browser: httpx.AsyncClient) -> None:
-    url = OLD + "p" * 300
-    await shorten(browser, f"{url}?v=1", code="cat")
-    preview = await change(browser, action="set_target", new_target=f"{url}?v=2", code="cat")
-    assert re.findall("<(?:del|ins)>([^<]*)", preview.text) == ["?v=1", "?v=2"]
+@pytest.mark.parametrize(("query", "marked"), [("?v=", "?v="), ("?v=" + "q" * 60, "?…" + "q" * 20)])
+async def test_the_preview_shows_a_difference_at_the_end_of_a_long_url(
+    browser: httpx.AsyncClient, query: str, marked: str
+) -> None:
+    url = OLD + "p" * 300 + query
+    await shorten(browser, f"{url}1", code="cat")
+    preview = await change(browser, action="set_target", new_target=f"{url}2", code="cat")
+    assert re.findall("<(?:del|ins)>([^<]*)", preview.text) == [f"{marked}1", f"{marked}2"]
 
 
 async def test_the_preview_says_if_a_target_stays_the_same(browser: httpx.AsyncClient) -> None:

@@ -356,14 +356,17 @@ async def test_hours_are_shown_in_the_time_zone_of_the_reader(campaign: httpx.As
     assert re.findall('<th scope="row">([^<]+)', days.text)[6] == "Nov 23"
 
 
-@pytest.mark.parametrize("path", ["/ui/links/cat", "/ui/clicks", "/ui/tags/pets"])
-async def test_the_date_fields_offer_only_days_that_can_be_shown(campaign: httpx.AsyncClient, path: str) -> None:
+@pytest.mark.parametrize(("path", "status"), [("/ui/links/cat", 422), ("/ui/clicks", 422), ("/ui/tags/pets", 200)])
+async def test_the_date_fields_offer_only_days_that_can_be_shown(
+    campaign: httpx.AsyncClient, path: str, status: int
+) -> None:
     [(first, last)] = re.findall('id="from"[^>]* min="([^"]+)" max="([^"]+)"', (await campaign.get(path)).text)
     page = await campaign.get(f"{path}?from={first}&to={last}")
     assert page.status_code == 200 and "a more recent period is shown" not in page.text
     earlier = date.fromisoformat(first) - timedelta(days=1)
     page = await campaign.get(f"{path}?from={earlier}&to={last}")
-    assert "a more recent period is shown" in page.text if "tags" in path else page.status_code == 422
+    assert page.status_code == status
+    assert ("a more recent period is shown" in page.text) == (status == 200)
 
 
 async def test_the_page_of_all_links_shows_those_with_the_most_clicks(campaign: httpx.AsyncClient) -> None:

@@ -156,8 +156,9 @@ async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient
 
 @pytest.mark.parametrize("url", ["no address", ""])
 async def test_a_corrected_url_keeps_the_utm_parameters_of_its_row(browser: httpx.AsyncClient, url: str) -> None:
-    page = await check(browser, f"url,code,title,tags,utm_source\n{url},cat,Cat,pets,mail")
-    [link] = await create(browser, corrected(page, url, "example.com/a#top"))
+    page = await check(browser, f"url,utm_source\n{url},mail")
+    fields = dict(_Form(page.text).fields) | {"url": "example.com/a#top"}
+    [link] = await create(browser, list(fields.items()))
     assert link["url"] == "https://example.com/a?utm_source=mail#top"
 
 

@@ -127,8 +127,8 @@ def is_safe_location(text: str) -> bool:
 def _unparsable(text: str, schemes: Collection[str]) -> InvalidUrl:
     if _HAS_SCHEME.match(text):
         return InvalidUrl(Message("This is not a valid URL."))
-    if not any(character in text for character in ".:/"):  # adding a scheme would not help
-        return InvalidUrl(Message("This is not a URL. Enter one such as https://example.com/page."))
+    if not any(character in text.partition("?")[0] for character in ".:/"):  # adding a scheme would not help
+        return InvalidUrl(Message("This is not a URL. Enter a URL such as https://example.com/page."))
     return _missing_scheme(schemes)
 
 

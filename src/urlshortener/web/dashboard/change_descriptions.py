@@ -24,7 +24,7 @@ from urlshortener.web.translation import local_end, local_time, translate, trans
 
 _MAX_LENGTH = 200  # of a value
 _MAX_LENGTH_OF_PAGE = 4_000  # of all values
-_MAX_COMMON_LENGTH = 120  # of the prefix that two long URLs share
+_MAX_COMMON_LENGTH = 120  # if two long URLs have a longer common prefix, it is shortened to about this length
 _CONTEXT_LENGTH = 20  # the part of this prefix that is shown before the difference
 _URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own
 _TWO_VALUES = Markup('<span class="changed-url urls">{} <span>{}</span> {} <span>{}</span></span>')
@@ -168,8 +168,10 @@ def _shorten_common_start(old: str, new: str) -> tuple[str, str]:
     common = _count_equal(old, new)
     if common <= _MAX_COMMON_LENGTH or max(len(old), len(new)) <= _MAX_LENGTH:
         return old, new
-    start = f"{old[: _MAX_COMMON_LENGTH - _CONTEXT_LENGTH]}…"
-    return start + old[common - _CONTEXT_LENGTH :], start + new[common - _CONTEXT_LENGTH :]
+    start, end = _MAX_COMMON_LENGTH - _CONTEXT_LENGTH, common - _CONTEXT_LENGTH
+    separators = re.findall("[?&#]", old[start:end])[-1:]  # without the last one, two parts would be marked as one
+    prefix = "…".join([old[:start], *separators, ""])
+    return prefix + old[end:], prefix + new[end:]
 
 
 def _mark_differences(url: str, other: str, element: str) -> Markup:
@@ -185,7 +187,7 @@ def _mark_differences(url: str, other: str, element: str) -> Markup:
 
 
 def _find_differences(url: str, other: str) -> Sequence[int]:
-    """Return the positions of the parts that `other` lacks. If there are none, return those that were moved."""
+    """Return the positions of the parts that `other` lacks. If it lacks none, return the positions of moved parts."""
     parts, others = _URL_PART.findall(url), _URL_PART.findall(other)
     start = _count_equal(parts, others)
     end = len(parts) - _count_equal(reversed(parts[start:]), reversed(others[start:]))

@@ -180,7 +180,7 @@ class ChangePages:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":
             return _finished(view, form, await self._erase(principal, codes))
-        if form.get("action") == "set_target" and "cursor" not in form:
+        if form.get("action") == "set_target":
             return await self._change_target(principal, view, form, codes, own_hosts)
         return await self._apply(principal, view, form, codes, own_hosts)
 
@@ -196,6 +196,8 @@ class ChangePages:
         try:
             return await self._apply(principal, view, form, codes, own_hosts)
         except InvalidRequest as error:
+            if "cursor" in form:  # some links have been changed already, which the form would not show
+                raise
             return await show_form(error=error)
 
     async def _apply(
