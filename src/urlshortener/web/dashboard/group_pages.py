@@ -124,7 +124,7 @@ class GroupPages:
         return View.read(TAGS, request.query_params, "")
 
     def _is_too_old_for_tags(self, request: Request) -> bool:
-        """Whether the requested period has merged months. It may come from a bookmark or the page of all links."""
+        """Whether the requested period begins before the daily counts of tags, for example in an old bookmark."""
         periods, (first_day, _) = self._clicks.group_periods(), self._clicks.available_days(is_group=True)
         view = View.read(TAGS, request.query_params, "")
         return view.dates[0] < first_day if view.dates else view.period not in ("", *periods)

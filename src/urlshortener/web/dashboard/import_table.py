@@ -172,14 +172,20 @@ class LinkTable:
 
     def links(self, zone: tzinfo) -> Mapping[int, NewLink | InvalidRequest]:
         """Return the link or the error of each row that is not empty, by its position."""
-        columns = [name for name in self.columns if name in _LINK_COLUMNS]
-        values = (dict(zip(self.columns, row, strict=True)) for row in self.rows)
-        merged = (each | {"url": add_parameters(each["url"], each)} for each in values)
-        found = read_links(format_rows([columns, *([each[name] for name in columns] for each in merged)]), zone)
+        found = read_links(format_rows(self._with_parameters_in_urls()), zone)
         tags = split_tags(self.added_tags)
         links = {row.number - 2: _complete(row.link, tags) for row in found}
         no_url = InvalidBody(Message("url is missing."), "url")  # for rows that have only UTM parameters
         return {position: links.get(position, no_url) for position, row in enumerate(self.rows) if any(row)}
+
+    def _with_parameters_in_urls(self) -> Iterable[Sequence[str]]:
+        """Yield the header and the rows. The values of the UTM columns are moved into the URLs."""
+        columns = [name for name in self.columns if name in _LINK_COLUMNS]
+        yield columns
+        for row in self.rows:
+            cells = dict(zip(self.columns, row, strict=True))
+            cells["url"] = add_parameters(cells["url"], cells)
+            yield [cells[name] for name in columns]
 
 
 def _unpack(text: str) -> _PackedRows:
@@ -246,7 +252,7 @@ def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequenc
     """Replace the labels of the page with the names of their fields, unless the table already has that field."""
     unknown = unknown_columns(names)
     missing = [column for column in _LINK_COLUMNS if not any(find(name, [column]) for name in names)]
-    labels = {**COLUMNS, "code": Message("Code")}  # spreadsheets use this name, not the longer label
+    labels = {**_LINK_COLUMNS, "code": Message("Code")}  # spreadsheets use this name, not the longer label
     by_label = {translate(labels[column]).lower(): column for column in missing}
     fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}
     has_title = "title" in map(plain_name, names)

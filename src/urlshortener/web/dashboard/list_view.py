@@ -118,7 +118,7 @@ class ListView:
 
     @property
     def has_ranking(self) -> bool:
-        """Whether another page ranks the same links by recent clicks. This requires no filter other than a tag."""
+        """Whether another page ranks the same links by recent clicks. Only a tag filter can be kept there."""
         return not dataclasses.replace(self, tag="").is_filtered
 
     @property
