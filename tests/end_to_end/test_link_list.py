@@ -309,7 +309,7 @@ def test_undo_enables_only_the_links_that_were_just_disabled(
             page.get_by_label(f"Select {code}").check()
         page.get_by_role("button", name="Disable").click()
         page.get_by_role("button", name="Undo").click()
-        expect(message_about(page, "Enabled")).to_be_visible()
+        expect(message_about(page, "Undid the change to")).to_be_visible()
         expect(page.get_by_role("listitem").filter(has_text=stopped)).to_contain_text("disabled")
         expect(page.get_by_role("listitem").filter(has_text=working)).not_to_contain_text("disabled")
         if has_scripts:  # the URL can be shared without the message

@@ -104,3 +104,12 @@ async def press(browser: httpx.AsyncClient, page: httpx.Response, label: str) ->
     [(action, content)] = set(re.findall(rf'<form method="post" action="([^"]+)"(.*>){label}</button>', page.text))
     fields = dict(re.findall(r'name="(\w+)" value="([^"]*)"', content))
     return await browser.post(html.unescape(action), data=fields, follow_redirects=True)
+
+
+async def press_undo(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
+    """Press "Undo" in the message above the list."""
+    [(action, content)] = re.findall('(?s)<form id="undo"[^>]* action="([^"]+)"(.*?)</form>', page.text)
+    fields: dict[str, list[str]] = {}
+    for name, value in re.findall(r'name="(\w+)" value="([^"]*)"', content):
+        fields.setdefault(name, []).append(value)
+    return await browser.post(html.unescape(action), data=fields, follow_redirects=True)

@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.pages import change, follow, found, hidden_fields, shorten, text_of
+from tests.web.pages import change, follow, found, hidden_fields, press_undo, shorten, text_of
 from tests.web.qr_reader import read_png
 from urlshortener.links import service
 
@@ -82,8 +82,7 @@ async def test_enabling_counts_and_undoes_only_the_links_that_were_disabled(brow
     changed = await change(browser, action="enable", code=["cat1", "dog"])
     page = await browser.get(changed.headers["Location"])
     assert "Enabled /cat1. Undo" in text_of(page)
-    undo = dict(re.findall(r'name="(\w+)" value="(\w+)"', page.text.partition('id="undo"')[2].partition("</form>")[0]))
-    assert "Disabled /cat1." in await result_of(browser, await browser.post("/ui/change", data=undo))
+    assert "Undid the change to /cat1." in text_of(await press_undo(browser, page))
     assert {*await found(browser, state="disabled")} == {"cat1", "cat2"}
 
 

@@ -1,6 +1,7 @@
 """A change of many links."""
 
 import dataclasses
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -90,8 +91,16 @@ class BulkChange:
 class ChangedLinks:
     """The outcome of a request to change many links."""
 
-    count: int
+    versions: Mapping[str, int]  # the new version of each link, by code
     next: PageCursor | None = None  # where the next request continues, or None if all links were changed
+
+    @classmethod
+    def of(cls, links: Iterable[Link], next_page: PageCursor | None = None) -> "ChangedLinks":
+        return cls({link.code: link.version for link in links}, next_page)
+
+    @property
+    def count(self) -> int:
+        return len(self.versions)
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,7 +42,12 @@ def plan_reversal(change: LinkChange, link: Link, history: LinkHistory | None, n
     manual = {name for name in URL_FIELDS if name in values and not _is_old_url_trusted(change, name, history)}
     manual |= find_invalid_fields(values, link, now)
     possible = {name: value for name, value in values.items() if name not in manual}
-    return Reversal(Change(**possible), frozenset(manual), is_undone=not _different_values(change, link))
+    return Reversal(Change(**possible), frozenset(manual), is_undone(change, link))
+
+
+def is_undone(change: LinkChange, link: Link) -> bool:
+    """Whether every field of a change has its old value again."""
+    return not _different_values(change, link)
 
 
 def values_to_restore(change: LinkChange, link: Link, history: LinkHistory | None) -> dict[str, Any]:

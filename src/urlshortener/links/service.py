@@ -250,8 +250,7 @@ class LinkService:
         if isinstance(selected, LinkFilter):
             selected = self._validator.check_bulk_filter(principal, selected)
             return await self._writer.change_page(MAX_CHANGED_LINKS, after, selected, change, now, by=principal.name)
-        changed = await self._writer.change_many(selected, change, now, space=principal.space, by=principal.name)
-        return ChangedLinks(changed)
+        return await self._writer.change_many(selected, change, now, space=principal.space, by=principal.name)
 
     async def count_changes(
         self, principal: Principal, selected: Collection[str] | LinkFilter, change: BulkChange, own_hosts: OwnHosts

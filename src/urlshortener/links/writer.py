@@ -130,8 +130,7 @@ class LinkWriter:
 
     async def change_many(
         self, codes: Collection[str], change: BulkChange, now: datetime, *, space: str = "", by: str = ""
-    ) -> int:
-        """Return the number of changed links."""
+    ) -> ChangedLinks:
         return await self._write(partial(self._change_many, codes, change, now, space, by), settles=False)
 
     async def change_page(
@@ -148,7 +147,7 @@ class LinkWriter:
             with self._cache.reading() as reading:
                 page = await self._store.change_page(limit, after, selection, change, now, by=by)
                 self._put_changed(page.links, reading)
-            return ChangedLinks(len(page.links), page.next)
+            return ChangedLinks.of(page.links, page.next)
 
         return await self._write(attempt, settles=False)
 
@@ -174,16 +173,18 @@ class LinkWriter:
                             )
                         )
                     step = codes[start : start + MAX_CHANGED_LINKS]
-                    changed += await self._change_many(step, change, now, space, by)
+                    changed += (await self._change_many(step, change, now, space, by)).count
             return changed
 
         return await self._write(attempt, settles=False)
 
-    async def _change_many(self, codes: Collection[str], change: BulkChange, now: datetime, space: str, by: str) -> int:
+    async def _change_many(
+        self, codes: Collection[str], change: BulkChange, now: datetime, space: str, by: str
+    ) -> ChangedLinks:
         with self._cache.reading() as reading:
             links = await self._store.change_many(codes, change, now, space=space, by=by)
             self._put_changed(links, reading)
-        return len(links)
+        return ChangedLinks.of(links)
 
     def _put_changed(self, links: Iterable[Link], reading: PendingRead) -> None:
         for link in links:

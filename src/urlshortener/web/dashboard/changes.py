@@ -12,7 +12,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.time_series import parse_zone
-from urlshortener.errors import InvalidBody, InvalidRequest, Unavailable
+from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter
@@ -23,8 +23,8 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES, TAGS
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields
-from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
+from urlshortener.web.dashboard.list_undo import Undo, find_undo, undo_action
 from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render, tag_url
 from urlshortener.web.dashboard.target_form import is_confirmed, read_target_change, show_target_form
@@ -73,6 +73,11 @@ _ACTIONS = {
     "delete": (Message("Delete %(links)s"), Message("Deleted %(links)s.")),
     "restore": (Message("Restore %(links)s"), Message("Restored %(links)s.")),
     "erase": ("", Message("Erased %(links)s permanently.")),
+    "undo": ("", Message("Undid the change to %(links)s.")),
+    "undo_failed": (
+        "",
+        Message("Could not undo the change to %(links)s: there was a later change, or the old value is now invalid."),
+    ),
 }
 _ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
 
@@ -93,20 +98,6 @@ def message_of(action: str, count: str, codes: Collection[str], tag: str = "") -
 def tag_message(query: QueryParams) -> str:
     """Return the message that confirms that a tag was renamed or deleted, or an empty string."""
     return message_of(query["done"], query.get("count", ""), ()) if query.get("done") in _TAG_ACTIONS else ""
-
-
-@dataclass(frozen=True, slots=True)
-class Undo:
-    """The action that reverts the preceding change, and the links to which it applies."""
-
-    action: str = ""
-    codes: Sequence[str] = ()
-
-    @classmethod
-    def of_toggle(cls, query: QueryParams, max_codes: int) -> "Undo":
-        """Return how to revert "Enable" or "Disable". After other changes, the result has no codes."""
-        action = {"enable": "disable", "disable": "enable"}.get(query.get("done", ""))
-        return cls(action, query.getlist("toggled")[:max_codes]) if action else cls()
 
 
 _PAGES = {"print": QR_CODES, "download": DOWNLOAD}
@@ -157,6 +148,9 @@ class ChangePages:
         """Change the selected links, or begin to change all links that match the filters."""
         fields = await read_fields(request)
         codes = [text for name, text in fields if name == "code"]
+        undo = Undo.read(dict(fields).get("undo", ""), [text for name, text in fields if name == "version"])
+        if undo.versions:
+            return await self._undo(request, principal, undo)
         try:
             return await self._change(request, principal, dict(fields), codes)
         except InvalidRequest as error:
@@ -206,23 +200,17 @@ class ChangePages:
         change = _read_change(form, view)
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
-        toggled = await self._toggled_codes(principal, codes, change)
-        count = (await self._links.change_many(principal, codes, change, own_hosts)).count
+        changed = await self._links.change_many(principal, codes, change, own_hosts)
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
-        return _finished(view, form, count if toggled is None else len(toggled), codes, toggled or ())
+        undo = await find_undo(self._links, principal, form["action"], changed.versions)
+        return _finished(view, form, len(undo.versions) if undo else changed.count, codes, undo)
 
-    async def _toggled_codes(
-        self, principal: Principal, codes: Sequence[str], change: BulkChange
-    ) -> Sequence[str] | None:
-        """Return the links whose state "Enable" or "Disable" will change. None for other changes, or if unknown."""
-        if not isinstance(change.enabled, bool):
-            return None
-        try:
-            links = await find_links(self._links, principal, codes)
-        except Unavailable:  # disabling a link matters more than offering "Undo"
-            return None
-        return [code for code, link in links.items() if link.enabled != change.enabled]
+    async def _undo(self, request: Request, principal: Principal, undo: Undo) -> Response:
+        """Undo the preceding action. If that fails for some links, the list names them, and offers to select them."""
+        failed = await undo_action(self._links, principal, undo, self._public_url.own_hosts(request.scope))
+        codes = failed or list(undo.versions)
+        return _finished(self._view(request), {"action": "undo_failed" if failed else "undo"}, len(codes), codes)
 
     async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
         """Erase deleted links permanently, and return their number. Links that have been restored are kept."""
@@ -342,16 +330,17 @@ async def _step(
 
 
 def _finished(
-    view: ListView, form: Mapping[str, str], count: int, codes: Sequence[str] = (), toggled: Sequence[str] = ()
+    view: ListView, form: Mapping[str, str], count: int, codes: Sequence[str] = (), undo: Undo | None = None
 ) -> Response:
-    """Return to the list. It offers to select the links in `codes` again, and "Undo" reverts those in `toggled`.
+    """Return to the list. It offers to undo the action, and to select the links in `codes` again.
 
     If they stayed selected, the next action could include them unnoticed.
     """
-    changed = [code for code in codes if code not in toggled]  # keeps the URL short
+    undo = undo or Undo()
+    changed = [code for code in codes if code not in undo.versions]  # keeps the URL short
     tags = normalise_tags(split_tags(form["tag"])) if form["action"] == "add_tag" else ()
     added = tags if len(tags) == 1 else ()  # the message names only a single tag
-    return redirect(view.url_of(HOME, done=form["action"], count=count, changed=changed, toggled=toggled, added=added))
+    return redirect(view.url_of(HOME, done=form["action"], count=count, changed=changed, undo=undo.texts, added=added))
 
 
 def _finished_tag(form: Mapping[str, str], count: int) -> Response:

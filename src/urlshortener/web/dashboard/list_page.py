@@ -22,7 +22,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.csv_export import export_links
 from urlshortener.web.dashboard import HOME
-from urlshortener.web.dashboard.changes import FailedChange, Undo, message_of
+from urlshortener.web.dashboard.changes import FailedChange, message_of
 from urlshortener.web.dashboard.downloads import csv_headers
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import ExportedClicks, read_counts
@@ -38,6 +38,7 @@ from urlshortener.web.dashboard.link_form import (
     target_of,
     with_typed_tag,
 )
+from urlshortener.web.dashboard.list_undo import Undo
 from urlshortener.web.dashboard.list_view import PERIODS as LIST_PERIODS
 from urlshortener.web.dashboard.list_view import SORTS, STATES, ListView, common_tags
 from urlshortener.web.dashboard.qr_codes import (
@@ -221,8 +222,8 @@ class ListPages:
             read_counts(self._analytics, [link.code for link in page.links], view.days),
         )
         deleted = await self._find_deleted(request, principal)
-        toggle = Undo.of_toggle(request.query_params, _LINKS_ON_A_PAGE)
-        changed = {*request.query_params.getlist("changed"), *toggle.codes}
+        undo = Undo.read(request.query_params.get("done", ""), request.query_params.getlist("undo"))
+        changed = {*request.query_params.getlist("changed"), *undo.versions}
         has_form = principal.has(Role.EDITOR) and not is_partial(request)
         response = await render(
             "links.html",
@@ -239,8 +240,10 @@ class ListPages:
             created=await self._find_link(principal, request.query_params.get("created")),
             replaced=await self._find_link(principal, form.get("replaces") or request.query_params.get("replaces")),
             restored=await self._find_link(principal, _restored_code(request)),
-            message=await self._message(request, principal, deleted, page),
-            undo=Undo("restore", deleted) if deleted else toggle,
+            message=await self._message(request, principal, deleted, undo, page),
+            deleted=deleted,
+            undo=undo,
+            has_undo_failed=request.query_params.get("done") == "undo_failed",
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
             new_tag_name=view.tag and not page.links and await self._links.find_new_tag_name(principal, view.tag),
@@ -261,11 +264,13 @@ class ListPages:
             response.headers["HX-Replace-Url"] = view.url()
         return response
 
-    async def _message(self, request: Request, principal: Principal, deleted: Sequence[str], page: LinkPage) -> str:
+    async def _message(
+        self, request: Request, principal: Principal, deleted: Sequence[str], undo: Undo, page: LinkPage
+    ) -> str:
         """Return the message that confirms the preceding change, or an empty string."""
         query = request.query_params
         action, count = ("delete", str(len(deleted))) if deleted else (query.get("done", ""), query.get("count", ""))
-        codes = deleted or query.getlist("toggled") or query.getlist("changed")
+        codes = deleted or list(undo.versions) or query.getlist("changed")
         existing: Collection[str] = ()  # anybody can send a URL with other text in the place of a code
         if 0 < len(codes) <= _MAX_NAMED_LINKS:
             with suppress(Unavailable):

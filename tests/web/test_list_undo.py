@@ -1,0 +1,130 @@
+"""The button "Undo" that the list shows after an action on selected links."""
+
+from datetime import timedelta
+from typing import Any
+
+import httpx
+import pytest
+
+from tests.web.conftest import Clock, Links
+from tests.web.pages import change, follow, press_undo, text_of
+from urlshortener.errors import StoreUnavailable
+from urlshortener.links.history import changed_fields
+from urlshortener.links.link import Change, Link
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.validation import NewLink
+from urlshortener.principal import ADMIN, Principal, Role
+
+HOSTS = OwnHosts((), ())
+BEN = Principal("ben@example.org", Role.EDITOR)
+NEW = "https://new.example/"
+
+
+@pytest.fixture(autouse=True)
+async def pets(links: Links, clock: Clock) -> None:
+    """Two links that differ in every field that the list can change, except that both are enabled."""
+    end = clock.at + timedelta(hours=1)
+    cat = NewLink("https://cat.example/?a=1#top", "cat", tags=["pets"], expires_at=end, expired_url="https://a.example")
+    for new in (cat, NewLink("https://dog.example/?utm_source=mail", "dog")):
+        await links.service.create(ADMIN, new, HOSTS)
+
+
+async def act(browser: httpx.AsyncClient, **fields: str) -> httpx.Response:
+    """Apply an action to both links, and return the list."""
+    return await browser.get((await change(browser, **fields, code=["cat", "dog"])).headers["Location"])
+
+
+async def set_target(browser: httpx.AsyncClient) -> httpx.Response:
+    return await act(browser, action="set_target", new_target=NEW, previewed_target=NEW)
+
+
+async def read(links: Links) -> list[Link]:
+    return [await links.service.get(ADMIN, code) for code in ("cat", "dog")]
+
+
+@pytest.mark.parametrize(
+    ("fields", "names"),
+    [
+        ({"action": "add_tag", "tag": "pets"}, "/dog"),
+        ({"action": "add_tag", "tag": "pets, sale"}, "/cat, /dog"),
+        ({"action": "remove_tag", "tag": "pets"}, "/cat"),
+        ({"action": "set_target", "new_target": NEW, "previewed_target": NEW}, "/cat, /dog"),
+        ({"action": "set_end", "end": "2030-01-01"}, "/cat, /dog"),
+        ({"action": "remove_end"}, "/cat"),
+        ({"action": "set_expired_url", "expired_url": NEW}, "/cat, /dog"),
+        ({"action": "remove_expired_url"}, "/cat"),
+        ({"action": "disable"}, "/cat, /dog"),
+    ],
+)
+async def test_each_link_gets_its_own_old_value_back(
+    browser: httpx.AsyncClient, links: Links, fields: dict[str, str], names: str
+) -> None:
+    before = await read(links)
+    page = await act(browser, **fields)
+    assert f" {names}. Undo" in text_of(page)
+    assert any(map(changed_fields, before, await read(links)))
+    for _ in range(2):
+        assert f"Undid the change to {names}." in text_of(await press_undo(browser, page))
+        assert list(map(changed_fields, before, await read(links))) == [{}, {}]
+
+
+async def test_later_changes_of_other_fields_and_tags_are_kept(browser: httpx.AsyncClient, links: Links) -> None:
+    page = await act(browser, action="add_tag", tag="sale")
+    await links.service.update(BEN, "cat", Change(title="Cat", tags=("new", "pets", "sale")), HOSTS)
+    await press_undo(browser, page)
+    assert [(link.title, link.tags) for link in await read(links)] == [("Cat", ("new", "pets")), (None, ())]
+
+
+async def test_a_later_target_is_kept_and_its_link_is_named(browser: httpx.AsyncClient, links: Links) -> None:
+    page = await set_target(browser)
+    await links.service.update(BEN, "cat", Change("https://ben.example/"), HOSTS)
+    result = await press_undo(browser, page)
+    assert "Could not undo the change to /cat:" in text_of(result)
+    assert follow(result, "Select again.*?") == "/ui?selected=cat"
+    targets = [link.target for link in await read(links)]
+    assert targets == ["https://ben.example/", "https://dog.example/?utm_source=mail"]
+
+
+async def test_a_deleted_link_does_not_stop_the_undo(browser: httpx.AsyncClient, links: Links) -> None:
+    page = await act(browser, action="disable")
+    await links.service.delete(BEN, "cat")
+    assert "Could not undo the change to /cat:" in text_of(await press_undo(browser, page))
+    assert (await links.service.get(ADMIN, "dog")).enabled
+
+
+async def test_an_expiry_date_that_has_passed_is_not_restored(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    page = await act(browser, action="set_end", end="2030-01-01")
+    clock.advance(hours=2)
+    assert "Could not undo the change to /cat:" in text_of(await press_undo(browser, page))
+    assert [link.expires_at is None for link in await read(links)] == [False, True]
+
+
+@pytest.mark.parametrize(("author", "action"), [(BEN, "set_target"), (ADMIN, "add_tag")])
+async def test_a_forged_url_cannot_undo_a_change_by_somebody_else_or_of_another_kind(
+    browser: httpx.AsyncClient, links: Links, author: Principal, action: str
+) -> None:
+    link = await links.service.update(author, "cat", Change(NEW), HOSTS)
+    page = await browser.get(f"/ui?done={action}&count=1&undo={link.version},cat")
+    assert "Could not undo" in text_of(await press_undo(browser, page))
+    assert await links.service.get(ADMIN, "cat") == link
+
+
+@pytest.mark.parametrize("version", ["", "cat", "2,", "x,cat", "99999999999,cat", "2,\0", "2,nobody", "1,cat"])
+async def test_an_invalid_version_changes_nothing(browser: httpx.AsyncClient, links: Links, version: str) -> None:
+    before = await read(links)
+    response = await browser.post("/ui/change", data={"undo": "disable", "version": version}, follow_redirects=True)
+    assert response.status_code == 200
+    assert "Undid" not in text_of(response)
+    assert await read(links) == before
+
+
+async def test_an_action_is_confirmed_without_undo_if_the_history_cannot_be_read(
+    browser: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: Any) -> None:
+        raise StoreUnavailable
+
+    monkeypatch.setattr(links.service, "histories", fail)
+    assert "Disabled /cat, /dog. Select again" in text_of(await act(browser, action="disable"))
