@@ -1,8 +1,9 @@
 """The page of a link in a real browser (Chromium): its actions and settings."""
 
+import pytest
 from playwright.sync_api import Browser, expect
 
-from tests.end_to_end.browser import LOOKS, TARGET, new_page, open_list, pages_of, sign_in
+from tests.end_to_end.browser import LOOKS, TARGET, check_accessibility, new_page, open_list, pages_of, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import WITH_KEY, System
 
@@ -76,6 +77,20 @@ def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, 
         page.once("dialog", lambda question: question.accept())
         page.get_by_role("link", name="Undo the target change").click()
         expect(field).to_have_value(TARGET)
+
+
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_a_change_is_undone_in_the_history(chromium: Browser, system: System, has_scripts: bool) -> None:
+    code = create_link(system, title="Old")
+    with new_page(chromium, java_script_enabled=has_scripts) as page:
+        assert page.request.patch(f"{system.shortener}/api/v1/urls/{code}", data={"title": "New"}, headers=WITH_KEY).ok
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=history")
+        page.get_by_role("button", name="Undo").click()
+        expect(page.get_by_text("The change has been undone.")).to_be_visible()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Old")
+        if has_scripts:
+            check_accessibility(page)
 
 
 def test_the_form_for_undoing_a_change_can_be_left_without_a_question(chromium: Browser, system: System) -> None:

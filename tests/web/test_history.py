@@ -3,13 +3,15 @@
 import html
 import re
 from dataclasses import replace
+from datetime import timedelta
 
 import httpx
 import pytest
 
 from tests.web.api import created
 from tests.web.conftest import Clock, Links, access_event
-from tests.web.pages import text_of
+from tests.web.pages import follow, press, settings_form, sign_in, text_of
+from urlshortener.accounts.people import People
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import NO_CHANGE, Change
@@ -18,6 +20,7 @@ from urlshortener.links.selection import LinkFilter
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
 
+HISTORY = "/ui/links/cat?tab=history"
 HOSTS = OwnHosts((), ())
 ANA = Principal("ana@example.org", Role.EDITOR)
 
@@ -104,11 +107,12 @@ async def test_the_page_of_a_link_describes_its_changes(browser: httpx.AsyncClie
     assert text_of(page).rpartition("History ")[2].partition(" English")[0] == (
         "Nov 23, 2026, 11:06 ana@example.org changed the forwarding of tracking parameters "
         "from “Pass on if the page has none” to “Never pass on”; turned on forwarding to subpages "
-        "Show what else ana@example.org has changed "
+        "Show what else ana@example.org has changed Undo "
         "Nov 23, 2026, 11:05 ana@example.org set the note to “never”; changed the tags from “pets” to “cats, pets” "
-        "Nov 23, 2026, 11:04 ana@example.org set the expiry date to Nov 23, 2030, 11:00 "
-        "Nov 23, 2026, 11:03 ana@example.org enabled the link; removed the title (was “Cat”) "
-        "Nov 23, 2026, 11:02 ana@example.org disabled the link; set the title to “Cat” "
+        "Undo "
+        "Nov 23, 2026, 11:04 ana@example.org set the expiry date to Nov 23, 2030, 11:00 Undo "
+        "Nov 23, 2026, 11:03 ana@example.org enabled the link; removed the title (was “Cat”) Undo "
+        "Nov 23, 2026, 11:02 ana@example.org disabled the link; set the title to “Cat” undone "
         "Nov 23, 2026, 11:01 ana@example.org changed the target "
         "Before: https://example.com/ After: https://example.org/%3Cb%3E Restore the old target… "
         "Nov 23, 2026, 11:00 ana@example.org created the link"
@@ -159,3 +163,64 @@ async def test_html_in_a_change_is_escaped(browser: httpx.AsyncClient, links: Li
     page = await browser.get(path)
     assert "<u>" not in page.text
     assert "<u> http://a/<u>" in text_of(page)
+
+
+async def test_an_editor_undoes_a_change_and_keeps_later_ones(
+    browser: httpx.AsyncClient, links: Links, people: People
+) -> None:
+    await links.service.create(ANA, NewLink("https://example.com/", "cat", title="Cat"), HOSTS)
+    await links.service.update(ADMIN, "cat", Change("https://example.org/", title="Dog", note="First"), HOSTS)
+    await sign_in(browser, people, Role.EDITOR)
+    page = await browser.get(HISTORY)
+    assert "has been undone" not in (await browser.get(f"{HISTORY}&undone=2")).text
+    result = await press(browser, page, "Undo")
+    assert "The change has been undone." in text_of(result)
+    assert result.text.count(">undone<") == 1
+
+    await links.service.update(ADMIN, "cat", Change(tags=("pets",)), HOSTS)
+    assert "The change has been undone." in text_of(await press(browser, page, "Undo"))
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.target, link.title, link.note, link.tags) == ("https://example.com/", "Cat", None, ("pets",))
+
+
+async def test_a_viewer_cannot_undo_a_change(browser: httpx.AsyncClient, links: Links, people: People) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat"), HOSTS)
+    await links.service.update(ADMIN, "cat", Change(title="Cat"), HOSTS)
+    page = await browser.get(HISTORY)
+    await sign_in(browser, people, Role.VIEWER)
+    assert "Undo" not in text_of(await browser.get(HISTORY))
+    assert (await press(browser, page, "Undo")).status_code == 403
+
+
+async def test_an_outdated_page_does_not_undo_a_later_change(browser: httpx.AsyncClient, links: Links) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat"), HOSTS)
+    await links.service.update(ADMIN, "cat", Change(title="Cat"), HOSTS)
+    page = await browser.get(HISTORY)
+    link = await links.service.update(ANA, "cat", Change(title="Dog"), HOSTS)
+    assert "The link has changed since you loaded this page." in text_of(await press(browser, page, "Undo"))
+    assert (await browser.post(HISTORY, data={"undo": "99"})).status_code == 404
+    assert await links.service.get(ADMIN, "cat") == link
+
+
+async def test_a_url_that_the_same_author_had_set_is_only_restored_after_a_review(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await links.service.create(ANA, NewLink("https://first.example/", "cat"), HOSTS)
+    link = await links.service.update(ANA, "cat", Change("https://second.example/", title="Cat"), HOSTS)
+    await browser.post(HISTORY, data={"undo": "2"})
+    assert await links.service.get(ADMIN, "cat") == link
+    assert follow(await browser.get(HISTORY), "Review and undo…").endswith("&tab=settings&restore=2&undo=1#url")
+    form = await settings_form(browser, "cat", restore="2", undo="1")
+    assert (form["url"], form["title"]) == ("https://first.example/", "")
+
+
+async def test_an_expiry_date_that_has_passed_is_filled_into_the_settings(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    end = clock.at + timedelta(hours=1)
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat", expires_at=end), HOSTS)
+    await links.service.update(ADMIN, "cat", Change(expires_at=None), HOSTS)
+    clock.advance(hours=2)
+    settings = text_of(await browser.get(follow(await browser.get(HISTORY), "Review and undo…")))
+    assert "These are the earlier settings." in settings
+    assert "This expiry date has passed." in settings

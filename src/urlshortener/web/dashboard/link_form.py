@@ -220,6 +220,11 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
     return Change(**values)
 
 
+def has_edits(form: Mapping[str, str]) -> bool:
+    """Whether a field of the settings differs from its saved value."""
+    return any(_is_edited(form, name) for name in form if f"shown_{name}" in form)
+
+
 def has_past_end(form: Mapping[str, str], now: datetime) -> bool:
     """Whether the form was filled in with a new expiry date that has passed. Such a date cannot be saved."""
     end = exact_time(form, "expires_at")

@@ -11,10 +11,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound
+from urlshortener.errors import InvalidParameter, InvalidRequest, LinkChanged, NotFound
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import NO_CHANGE, Change, Link
-from urlshortener.links.reversal import values_to_restore
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.reversal import is_undone, plan_reversal, values_to_restore
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
@@ -29,6 +30,7 @@ from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_form import (
     FORWARD_QUERY_LABELS,
     error_messages,
+    has_edits,
     has_past_end,
     read_changes,
     restoring_form,
@@ -92,11 +94,17 @@ class LinkPages:
         if tab == "qr":
             values = {"qr_style": read_style(request), "is_unreadable": "unreadable" in request.query_params}
         else:
-            values = {"first_change": page_start(request, "changes"), "describe": describe}
+            undone = (each for each in history.changes if str(each.version) == request.query_params.get("undone"))
+            values = {
+                "first_change": page_start(request, "changes"),
+                "describe": describe,
+                "plan_reversal": plan_reversal,
+                "is_undone": any(is_undone(change, link) for change in undone),
+            }
         return await self._render(request, principal, link, history, tab, **values)
 
     async def update(self, request: Request, principal: Principal) -> Response:
-        """Change the settings of a link, or only enable, disable or delete it."""
+        """Change the settings of a link, undo a change, or only enable, disable or delete the link."""
         form = with_typed_tag(await read_form(request))
         if "delete" in form:
             await self._links.delete(principal, request.path_params["code"])
@@ -106,6 +114,9 @@ class LinkPages:
         if form.get("action") in ("enable", "disable"):
             await self._links.update(principal, link.code, Change(enabled=form["action"] == "enable"), own_hosts)
             return redirect(_tab_url(view, _chosen_tab(request, principal)))
+        if "undo" in form:
+            version = await self._undo(principal, link, form["undo"], own_hosts)
+            return redirect(f"{_tab_url(view, 'history')}&undone={version}")
         try:
             change = read_changes(form, link)
             if change != NO_CHANGE:
@@ -115,6 +126,19 @@ class LinkPages:
         except InvalidRequest as error:
             return await self._show_settings(request, principal, link, form, error)
         return redirect(f"{_settings_url(view, request)}&saved=1")
+
+    async def _undo(self, principal: Principal, link: Link, version: str, own_hosts: OwnHosts) -> int:
+        """Undo the change that created a version, and return this version. Raises InvalidRequest."""
+        change = await find_change(self._links, principal, link.code, version)
+        if change is None:
+            raise NotFound(Message("This link has no such change."))
+        history = await self._links.history(principal, link.code, _MAX_CHANGES)
+        reversal = plan_reversal(change, link, history, self._now())
+        if reversal.is_possible and not reversal.manual_fields:
+            await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
+        elif not reversal.is_undone:
+            raise LinkChanged
+        return change.version
 
     async def show_qr_code(self, request: Request, principal: Principal) -> Response:
         """Send the QR code of a link as an SVG or PNG file."""
@@ -137,13 +161,13 @@ class LinkPages:
         """Return the fields of the settings. For `restore` and `undo` in the query, see `show`."""
         zone, query = reader_zone(request), request.query_params
         change = await find_change(self._links, principal, link.code, query.get("restore", ""))
-        if change is None or "target" not in change.fields:
+        if change is None:
             return settings_form(link, zone)
-        earlier = replace(link, target=change.fields["target"][0])
+        earlier = replace(link, target=change.fields["target"][0]) if "target" in change.fields else link
         if "undo" in query:
             history = await self._links.history(principal, link.code, _MAX_CHANGES)
             earlier = replace(earlier, **values_to_restore(change, link, history))
-        return restoring_form(link, earlier, zone)
+        return settings_form(link, zone) if earlier == link else restoring_form(link, earlier, zone)
 
     async def _show_clicks(self, request: Request, principal: Principal, link: Link) -> Response:
         zone, view = reader_zone(request), self._view(request, link)
@@ -179,6 +203,7 @@ class LinkPages:
             "form_url": _settings_url(self._view(request, link), request),
             "activity_name": request.query_params.get("activity"),
             "is_undo": "undo" in request.query_params,
+            "is_restoring": not error and has_edits(form),
             "has_past_end": has_past_end(form, self._now()),
             "is_saved": "saved" in request.query_params,
             "parameters": PARAMETERS,
