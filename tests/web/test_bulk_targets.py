@@ -19,7 +19,7 @@ async def location(client: httpx.AsyncClient, code: str) -> str:
     return (await client.get(f"/{code}")).headers["Location"]
 
 
-async def confirm(browser: httpx.AsyncClient, preview: httpx.Response, url: str) -> httpx.Response:
+async def confirm(browser: httpx.AsyncClient, preview: httpx.Response, url: str, **others: str) -> httpx.Response:
     """Press the button that changes the links, with this URL in the field."""
     [(path, content)] = re.findall('(?s)action="(/ui/change[^"]*)"(.*?)</form>', preview.text)
     [previewed_target] = re.findall('name="previewed_target" value="([^"]*)"', content)
@@ -28,7 +28,7 @@ async def confirm(browser: httpx.AsyncClient, preview: httpx.Response, url: str)
         "previewed_target": previewed_target,
         "code": re.findall(r'name="code" value="(\w+)"', content),
     }
-    return await browser.post(unescape(path), data={**hidden_fields(preview), **fields})
+    return await browser.post(unescape(path), data={**hidden_fields(preview), **fields, **others})
 
 
 @pytest.fixture
@@ -59,6 +59,48 @@ async def test_a_link_keeps_the_utm_parameters_that_the_new_url_does_not_set(
         assert (await shortener.post(CHANGES, json={"codes": ["cat"], "change": {"url": new}})).status_code == 200
         assert await location(shortener, "cat") == expected
     assert len((await shortener.get("/api/v1/urls/cat/history")).json()["items"]) == 1
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        ("?page=2&utm_source=a#top", "", "?page=2&utm_source=a#top"),
+        ("?page=2&flag&id=1&id=2#top", "?page=3#end", "?page=3&flag&id=1&id=2#end"),
+        ("?q=a%20b+c&&", "#end", "?q=a%20b+c#end"),
+        ("#/route?x=1", "?page=3", "?page=3#/route?x=1"),
+        ("", "", ""),
+    ],
+)
+async def test_a_link_can_keep_its_other_parameters_and_its_fragment(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, old: str, new: str, expected: str
+) -> None:
+    await created(shortener, code="cat", url=OLD + old)
+    preview = await change(browser, action="set_target", new_target=NEW + new, keep_parameters="on", code="cat")
+    assert f"Will be: {NEW}{expected} " in text_of(preview)
+    await confirm(browser, preview, NEW + new, keep_parameters="on")
+    assert await location(shortener, "cat") == NEW + expected
+
+
+@pytest.mark.parametrize(("previewed", "sent", "expected"), [("", "on", f"{NEW}?page=2"), ("on", "", NEW)])
+async def test_a_checkbox_that_was_changed_after_the_preview_gets_another_preview(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, previewed: str, sent: str, expected: str
+) -> None:
+    await created(shortener, code="cat", url=f"{OLD}?page=2")
+    preview = await change(browser, action="set_target", new_target=NEW, keep_parameters=previewed, code="cat")
+    assert f"Will be: {expected} " in text_of(await confirm(browser, preview, NEW, keep_parameters=sent))
+    assert await location(shortener, "cat") == f"{OLD}?page=2"
+
+
+async def test_every_step_of_a_long_change_keeps_the_parameters(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 1)
+    for code in ("cat", "dog"):
+        await created(shortener, code=code, url=f"{OLD}?pet={code}")
+    path = "/ui/change?domain=old.example"
+    preview = await change(browser, path, action="set_target", new_target=NEW, keep_parameters="on", all="yes")
+    await change(browser, path, **hidden_fields(await confirm(browser, preview, NEW, keep_parameters="on")))
+    assert [await location(shortener, code) for code in ("cat", "dog")] == [f"{NEW}?pet=cat", f"{NEW}?pet=dog"]
 
 
 @pytest.mark.parametrize("url", ["", "javascript:alert(1)", "https://ana:secret@example.com/"])

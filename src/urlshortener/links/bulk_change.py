@@ -10,7 +10,7 @@ from urlshortener.links.link import UNCHANGED, Link, Unchanged
 from urlshortener.links.selection import PageCursor
 from urlshortener.links.tags import MAX_TAGS
 from urlshortener.links.target_url import DEFAULT_SCHEMES, MAX_TARGET_BYTES, normalise_url
-from urlshortener.links.url_parameters import copy_utm_parameters
+from urlshortener.links.url_parameters import copy_query_and_fragment, copy_utm_parameters
 from urlshortener.messages import Message
 
 MAX_CHANGED_LINKS = 1_000  # in one transaction
@@ -24,6 +24,7 @@ class BulkChange:
     """
 
     target: str | Unchanged = UNCHANGED  # see `new_target_of`
+    keep_parameters: bool = False  # of the old target
     enabled: bool | Unchanged = UNCHANGED
     expires_at: datetime | Unchanged | None = UNCHANGED
     expired_url: str | Unchanged | None = UNCHANGED
@@ -40,14 +41,16 @@ class BulkChange:
         """Return the new target of a link. Raises InvalidBody if it is too long.
 
         The links of a campaign differ in their UTM parameters, so each link keeps the ones that the new URL does not
-        set. This applies only to HTTP and HTTPS URLs.
+        set. With `keep_parameters`, it also keeps its other parameters and its fragment in this way. This applies only
+        to HTTP and HTTPS URLs.
         """
         if isinstance(self.target, Unchanged):
             return link.target
         if self.target.partition(":")[0] not in DEFAULT_SCHEMES:
             return self.target
+        copy = copy_query_and_fragment if self.keep_parameters else copy_utm_parameters
         try:
-            return normalise_url(copy_utm_parameters(link.target, self.target))
+            return normalise_url(copy(link.target, self.target))
         except InvalidUrl:
             detail = Message(
                 "The target of %(code)s would be longer than %(max)s bytes. This request changed nothing.",

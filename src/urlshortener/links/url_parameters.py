@@ -12,10 +12,14 @@ def split_at_query(url: str) -> tuple[str, str, str]:
 
 def raw_utm_parameters(url: str) -> Mapping[str, Sequence[str]]:
     """Return the `utm_*` parameters of a URL by name, such as `{"utm_source": ["utm_source=news"]}`."""
+    return _raw_parameters(url, "utm_")
+
+
+def _raw_parameters(url: str, prefix: str) -> Mapping[str, Sequence[str]]:
     _, query, _ = split_at_query(url)
     parts: dict[str, list[str]] = {}
     for part in query.split("&"):
-        if part.startswith("utm_"):
+        if part and part.startswith(prefix):
             parts.setdefault(part.partition("=")[0], []).append(part)
     return parts
 
@@ -31,7 +35,16 @@ def replace_parameters(url: str, names: Collection[str], new_parts: Sequence[str
 
 def copy_utm_parameters(source: str, url: str) -> str:
     """Return `url` with those `utm_*` parameters of `source` that it does not have."""
-    own = raw_utm_parameters(url)
-    return replace_parameters(
-        url, (), [part for name, parts in raw_utm_parameters(source).items() if name not in own for part in parts]
-    )
+    return _copy_parameters(source, url, "utm_")
+
+
+def copy_query_and_fragment(source: str, url: str) -> str:
+    """Return `url` with those parameters of `source` that it does not have, and with its fragment if it has none."""
+    _, _, fragment = split_at_query(source)
+    return _copy_parameters(source, url, "") + ("" if "#" in url else fragment)
+
+
+def _copy_parameters(source: str, url: str, prefix: str) -> str:
+    own = _raw_parameters(url, prefix)
+    missing = [part for name, parts in _raw_parameters(source, prefix).items() if name not in own for part in parts]
+    return replace_parameters(url, (), missing)

@@ -38,6 +38,8 @@ _FIELDS_OF_A_STEP = (
     "tag",
     "new_target",
     "previewed_target",
+    "keep_parameters",
+    "previewed_keep_parameters",
     "end",
     "expired_url",
     "zone",

@@ -23,15 +23,16 @@ _MAX_SHOWN_LINKS = 25  # as many as can be selected in the list
 
 
 def is_confirmed(form: Mapping[str, str]) -> bool:
-    """Whether the user has confirmed a preview of the target in this form."""
-    return bool(form.get("new_target")) and form["new_target"] == form.get("previewed_target")
+    """Whether the user has confirmed a preview of the target and the checkbox in this form."""
+    has_same_choice = bool(form.get("keep_parameters")) == bool(form.get("previewed_keep_parameters"))
+    return bool(form.get("new_target")) and form["new_target"] == form.get("previewed_target") and has_same_choice
 
 
 def read_target_change(form: Mapping[str, str]) -> BulkChange:
     """Return the change that the form describes. Raises InvalidBody."""
     if not form.get("new_target"):
         raise InvalidBody(Message("Enter a URL first."), "new_target")
-    return BulkChange(target=with_scheme(form["new_target"]))
+    return BulkChange(target=with_scheme(form["new_target"]), keep_parameters=bool(form.get("keep_parameters")))
 
 
 async def show_target_form(
@@ -70,6 +71,7 @@ async def show_target_form(
         is_all=not codes,
         total=len(links) if codes else await service.count(principal, selection),
         new_target=form.get("new_target", ""),
+        keep_parameters=bool(form.get("keep_parameters")),
         previews=previews,
         errors={"new_target": error_message(error)} if error else {},
         asked_at=now.isoformat(),
