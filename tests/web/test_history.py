@@ -198,8 +198,42 @@ async def test_an_outdated_page_does_not_undo_a_later_change(browser: httpx.Asyn
     page = await browser.get(HISTORY)
     link = await links.service.update(ANA, "cat", Change(title="Dog"), HOSTS)
     assert "The link has changed since you loaded this page." in text_of(await press(browser, page, "Undo"))
-    assert (await browser.post(HISTORY, data={"undo": "99"})).status_code == 404
+    assert "“Cat” changed again" in text_of(await browser.get(HISTORY))
+    assert (await browser.post(HISTORY, data={"undo": "99"})).status_code == 422
     assert await links.service.get(ADMIN, "cat") == link
+
+
+async def test_a_change_that_was_partly_overwritten_is_only_undone_after_a_review(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await links.service.create(ADMIN, NewLink("https://first.example/", "cat"), HOSTS)
+    await links.service.update(ANA, "cat", Change("https://second.example/", title="Cat"), HOSTS)
+    page = await browser.get(HISTORY)
+    link = await links.service.update(ADMIN, "cat", Change("https://third.example/"), HOSTS)
+    assert (await press(browser, page, "Undo")).status_code == 422
+    assert await links.service.get(ADMIN, "cat") == link
+    assert "&restore=2&undo=1" in follow(await browser.get(HISTORY), "Review and undo…")
+    form = await settings_form(browser, "cat", restore="2", undo="1")
+    assert (form["url"], form["title"]) == ("https://third.example/", "")
+
+
+async def test_undo_does_not_discard_a_later_target_by_the_same_author(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await links.service.create(ADMIN, NewLink("https://first.example/", "cat"), HOSTS)
+    await links.service.update(ANA, "cat", Change("https://second.example/"), HOSTS)
+    page = await browser.get(HISTORY)
+    link = await links.service.update(ANA, "cat", Change("https://third.example/"), HOSTS)
+    assert (await press(browser, page, "Undo")).status_code == 422
+    assert await links.service.get(ADMIN, "cat") == link
+
+
+async def test_restoring_a_link_cannot_be_undone_in_its_history(browser: httpx.AsyncClient, links: Links) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat"), HOSTS)
+    await links.service.delete(ADMIN, "cat")
+    await links.service.restore(ADMIN, "cat", NO_CHANGE, HOSTS)
+    assert not re.search("Undo|undone|changed again", text_of(await browser.get(f"{HISTORY}&undone=3")))
+    assert (await browser.post(HISTORY, data={"undo": "3"})).status_code == 422
 
 
 async def test_a_url_that_the_same_author_had_set_is_only_restored_after_a_review(

@@ -280,7 +280,7 @@ async def test_only_deleted_links_can_be_erased(browser: httpx.AsyncClient) -> N
     erased = await change(browser, "/ui/change?state=deleted", action="erase", code=["dog", "cat2", "unknown", "\0"])
     assert "Erased 1 link permanently." in await result_of(browser, erased)
     assert re.findall(r'"Restore (cat\d|dog)"', (await browser.get("/ui?state=deleted")).text) == ["cat1"]
-    assert "Restored 0 links." in await result_of(browser, await change(browser, action="restore", code="dog"))
+    assert "No links were changed." in await result_of(browser, await change(browser, action="restore", code="dog"))
     assert "cat2" in await found(browser)
 
 

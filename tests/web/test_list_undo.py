@@ -79,7 +79,7 @@ async def test_a_later_target_is_kept_and_its_link_is_named(browser: httpx.Async
     page = await set_target(browser)
     await links.service.update(BEN, "cat", Change("https://ben.example/"), HOSTS)
     result = await press_undo(browser, page)
-    assert "Could not undo the change to /cat:" in text_of(result)
+    assert "Undid the change, except for /cat." in text_of(result)
     assert follow(result, "Select again.*?") == "/ui?selected=cat"
     targets = [link.target for link in await read(links)]
     assert targets == ["https://ben.example/", "https://dog.example/?utm_source=mail"]
@@ -88,7 +88,7 @@ async def test_a_later_target_is_kept_and_its_link_is_named(browser: httpx.Async
 async def test_a_deleted_link_does_not_stop_the_undo(browser: httpx.AsyncClient, links: Links) -> None:
     page = await act(browser, action="disable")
     await links.service.delete(BEN, "cat")
-    assert "Could not undo the change to /cat:" in text_of(await press_undo(browser, page))
+    assert "Undid the change, except for /cat." in text_of(await press_undo(browser, page))
     assert (await links.service.get(ADMIN, "dog")).enabled
 
 
@@ -97,15 +97,53 @@ async def test_an_expiry_date_that_has_passed_is_not_restored(
 ) -> None:
     page = await act(browser, action="set_end", end="2030-01-01")
     clock.advance(hours=2)
-    assert "Could not undo the change to /cat:" in text_of(await press_undo(browser, page))
+    assert "Undid the change, except for /cat." in text_of(await press_undo(browser, page))
     assert [link.expires_at is None for link in await read(links)] == [False, True]
 
 
-@pytest.mark.parametrize(("author", "action"), [(BEN, "set_target"), (ADMIN, "add_tag")])
-async def test_a_forged_url_cannot_undo_a_change_by_somebody_else_or_of_another_kind(
-    browser: httpx.AsyncClient, links: Links, author: Principal, action: str
+async def test_there_is_no_undo_if_all_old_expiry_dates_have_passed(browser: httpx.AsyncClient, clock: Clock) -> None:
+    clock.advance(hours=2)
+    assert "Removed the expiry date from /cat, /dog. Select again" in text_of(await act(browser, action="remove_end"))
+
+
+async def test_an_action_that_changes_nothing_says_so(browser: httpx.AsyncClient) -> None:
+    assert "No links were changed. Select again" in text_of(await act(browser, action="enable"))
+
+
+async def test_a_link_that_somebody_else_has_disabled_again_stays_disabled(
+    browser: httpx.AsyncClient, links: Links
 ) -> None:
-    link = await links.service.update(author, "cat", Change(NEW), HOSTS)
+    page = await act(browser, action="disable")
+    for enabled in (True, False):
+        await links.service.update(BEN, "cat", Change(enabled=enabled), HOSTS)
+    assert "Undid the change, except for /cat." in text_of(await press_undo(browser, page))
+    assert [link.enabled for link in await read(links)] == [False, True]
+
+
+@pytest.mark.parametrize("site", ["same-origin", "same-site", "cross-site", "none"])
+async def test_undo_is_not_offered_if_another_site_has_opened_the_page(browser: httpx.AsyncClient, site: str) -> None:
+    page = await browser.get((await set_target(browser)).url, headers={"Sec-Fetch-Site": site})
+    assert ('id="undo"' in page.text) == (site == "same-origin")
+
+
+async def test_a_forged_count_does_not_hide_links(browser: httpx.AsyncClient) -> None:
+    assert "Disabled /cat, /dog. Undo" in text_of(await browser.get("/ui?done=disable&count=1&undo=2,cat&undo=2,dog"))
+
+
+@pytest.mark.parametrize(
+    ("author", "values", "action"),
+    [
+        (BEN, Change(NEW), "set_target"),
+        (ADMIN, Change(NEW), "add_tag"),
+        (ADMIN, Change(enabled=False), "enable"),
+        (ADMIN, Change(tags=()), "add_tag"),
+        (ADMIN, Change(expired_url=NEW), "remove_expired_url"),
+    ],
+)
+async def test_a_forged_url_cannot_undo_a_change_by_somebody_else_or_of_another_kind(
+    browser: httpx.AsyncClient, links: Links, author: Principal, values: Change, action: str
+) -> None:
+    link = await links.service.update(author, "cat", values, HOSTS)
     page = await browser.get(f"/ui?done={action}&count=1&undo={link.version},cat")
     assert "Could not undo" in text_of(await press_undo(browser, page))
     assert await links.service.get(ADMIN, "cat") == link
@@ -114,7 +152,7 @@ async def test_a_forged_url_cannot_undo_a_change_by_somebody_else_or_of_another_
 @pytest.mark.parametrize("version", ["", "cat", "2,", "x,cat", "99999999999,cat", "2,\0", "2,nobody", "1,cat"])
 async def test_an_invalid_version_changes_nothing(browser: httpx.AsyncClient, links: Links, version: str) -> None:
     before = await read(links)
-    response = await browser.post("/ui/change", data={"undo": "disable", "version": version}, follow_redirects=True)
+    response = await browser.post("/ui/change", data={"undo_action": "disable", "undo": version}, follow_redirects=True)
     assert response.status_code == 200
     assert "Undid" not in text_of(response)
     assert await read(links) == before

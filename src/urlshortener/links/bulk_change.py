@@ -41,8 +41,8 @@ class BulkChange:
         """Return the new target of a link. Raises InvalidBody if it is too long.
 
         The links of a campaign differ in their UTM parameters, so each link keeps the ones that the new URL does not
-        set. With `keep_parameters`, it also keeps its other parameters and its fragment in this way. This applies only
-        to HTTP and HTTPS URLs.
+        set. With `keep_parameters`, the same applies to its other parameters and its fragment. Only HTTP and HTTPS
+        URLs keep anything.
         """
         if isinstance(self.target, Unchanged):
             return link.target

@@ -30,6 +30,10 @@ class LinkHistory:
     changes: Sequence[LinkChange]  # newest first
     next: int | None  # the version before which the next page begins, or None on the last page
 
+    def find(self, version: int) -> LinkChange | None:
+        """Return the change that created this version, if it is on this page."""
+        return next((change for change in self.changes if change.version == version), None)
+
 
 class ChangeCursor(NamedTuple):
     """The position of a change among the changes of all links."""

@@ -46,8 +46,22 @@ def plan_reversal(change: LinkChange, link: Link, history: LinkHistory | None, n
 
 
 def is_undone(change: LinkChange, link: Link) -> bool:
-    """Whether every field of a change has its old value again."""
+    """Whether every field of a change has its old value again. Deleting and restoring are ignored."""
     return not _different_values(change, link)
+
+
+def was_changed_again(change: LinkChange, history: LinkHistory) -> bool:
+    """Whether a later change has set one of the same fields. Tags do not count, because each is undone separately."""
+    names = change.fields.keys() - {"tags"}
+    return any(later.version > change.version and names & later.fields.keys() for later in history.changes)
+
+
+def plan_complete_undo(change: LinkChange, link: Link, history: LinkHistory, now: datetime) -> Change | None:
+    """Return the change that restores all old values, or None if that needs a decision or would change nothing."""
+    if "deleted_at" in change.fields or was_changed_again(change, history):
+        return None
+    reversal = plan_reversal(change, link, history, now)
+    return reversal.change if reversal.is_possible and not reversal.manual_fields else None
 
 
 def values_to_restore(change: LinkChange, link: Link, history: LinkHistory | None) -> dict[str, Any]:

@@ -221,7 +221,7 @@ async def find_change(links: LinkService, principal: Principal, code: str, versi
     if not re.fullmatch("[0-9]{1,9}", version):
         return None
     history = await links.history(principal, code, 1, before=int(version) + 1)
-    return next((change for change in history.changes if change.version == int(version)), None)
+    return history.find(int(version))
 
 
 def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None, zone: tzinfo) -> Mapping[str, int]:

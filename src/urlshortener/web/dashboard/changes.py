@@ -24,7 +24,7 @@ from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES, TAGS
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
-from urlshortener.web.dashboard.list_undo import Undo, find_undo, undo_action
+from urlshortener.web.dashboard.list_undo import Undo, apply_undo, find_undo
 from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render, tag_url
 from urlshortener.web.dashboard.target_form import is_confirmed, read_target_change, show_target_form
@@ -75,12 +75,13 @@ _ACTIONS = {
     "delete": (Message("Delete %(links)s"), Message("Deleted %(links)s.")),
     "restore": (Message("Restore %(links)s"), Message("Restored %(links)s.")),
     "erase": ("", Message("Erased %(links)s permanently.")),
-    "undo": ("", Message("Undid the change to %(links)s.")),
-    "undo_failed": (
-        "",
-        Message("Could not undo the change to %(links)s: there was a later change, or the old value is now invalid."),
-    ),
 }
+_UNDO_RESULTS = {
+    "undo": Message("Undid the change to %(links)s."),
+    "undo_partly_failed": Message("Undid the change, except for %(links)s. See the history for details."),
+    "undo_failed": Message("Could not undo the change to %(links)s. See the history for details."),
+}
+_RESULTS = {action: result for action, (_, result) in _ACTIONS.items()} | _UNDO_RESULTS
 _ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
 
 
@@ -90,10 +91,12 @@ def message_of(action: str, count: str, codes: Collection[str], tag: str = "") -
     The message names the links if `codes` has as many as were changed. Otherwise, it has their number.
     `tag` is the tag that was added, if it is known.
     """
-    if action not in _ACTIONS or not COUNT.fullmatch(count):
+    if action not in _RESULTS or not COUNT.fullmatch(count):
         return ""
+    if not int(count):
+        return translate(Message("No links were changed."))
     names = ", ".join(f"/{code}" for code in sorted(codes) if len(codes) == int(count))
-    message = _ADDED_TAG if tag and action == "add_tag" else _ACTIONS[action][1]
+    message = _ADDED_TAG if tag and action == "add_tag" else _RESULTS[action]
     return translate(message, links=names or count_links(int(count)), tag=tag)
 
 
@@ -150,7 +153,7 @@ class ChangePages:
         """Change the selected links, or begin to change all links that match the filters."""
         fields = await read_fields(request)
         codes = [text for name, text in fields if name == "code"]
-        undo = Undo.read(dict(fields).get("undo", ""), [text for name, text in fields if name == "version"])
+        undo = Undo.parse(dict(fields).get("undo_action", ""), [text for name, text in fields if name == "undo"])
         if undo.versions:
             return await self._undo(request, principal, undo)
         try:
@@ -205,14 +208,15 @@ class ChangePages:
         changed = await self._links.change_many(principal, codes, change, own_hosts)
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
-        undo = await find_undo(self._links, principal, form["action"], changed.versions)
-        return _finished(view, form, len(undo.versions) if undo else changed.count, codes, undo)
+        undo = await find_undo(self._links, principal, form["action"], changed.versions, own_hosts)
+        return _finished(view, form, changed.count if undo is None else len(undo.versions), codes, undo)
 
     async def _undo(self, request: Request, principal: Principal, undo: Undo) -> Response:
         """Undo the preceding action. If that fails for some links, the list names them, and offers to select them."""
-        failed = await undo_action(self._links, principal, undo, self._public_url.own_hosts(request.scope))
+        failed = await apply_undo(self._links, principal, undo, self._public_url.own_hosts(request.scope))
+        result = "undo" if not failed else "undo_failed" if len(failed) == len(undo.versions) else "undo_partly_failed"
         codes = failed or list(undo.versions)
-        return _finished(self._view(request), {"action": "undo_failed" if failed else "undo"}, len(codes), codes)
+        return redirect(self._view(request).url_of(HOME, done=result, count=len(codes), changed=codes))
 
     async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
         """Erase deleted links permanently, and return their number. Links that have been restored are kept."""
@@ -342,7 +346,7 @@ def _finished(
     changed = [code for code in codes if code not in undo.versions]  # keeps the URL short
     tags = normalise_tags(split_tags(form["tag"])) if form["action"] == "add_tag" else ()
     added = tags if len(tags) == 1 else ()  # the message names only a single tag
-    return redirect(view.url_of(HOME, done=form["action"], count=count, changed=changed, undo=undo.texts, added=added))
+    return redirect(view.url_of(HOME, done=form["action"], count=count, changed=changed, undo=undo.items, added=added))
 
 
 def _finished_tag(form: Mapping[str, str], count: int) -> Response:

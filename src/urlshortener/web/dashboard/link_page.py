@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import date, datetime, timedelta
+from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 
@@ -12,10 +13,10 @@ from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import InvalidParameter, InvalidRequest, LinkChanged, NotFound
-from urlshortener.links.history import LinkHistory
+from urlshortener.links.history import LinkChange, LinkHistory
 from urlshortener.links.link import NO_CHANGE, Change, Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.reversal import is_undone, plan_reversal, values_to_restore
+from urlshortener.links.reversal import is_undone, plan_complete_undo, values_to_restore, was_changed_again
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
@@ -26,7 +27,7 @@ from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
 from urlshortener.web.dashboard.downloads import download_clicks
-from urlshortener.web.dashboard.forms import read_form
+from urlshortener.web.dashboard.forms import COUNT, parse_count, read_form
 from urlshortener.web.dashboard.link_form import (
     FORWARD_QUERY_LABELS,
     error_messages,
@@ -81,7 +82,7 @@ class LinkPages:
         """Show the tab in the query parameter `tab`, or send the clicks as a CSV file.
 
         If the query parameter `restore` has the version of a change, the settings contain the target before it.
-        With `undo`, the other fields of this change have their earlier values too.
+        With `undo`, they contain the values that would undo this change instead.
         With the parameter `activity`, the settings link back to the activity of that person or key, or to all activity.
         """
         link = await self._links.get(principal, request.path_params["code"])
@@ -94,13 +95,7 @@ class LinkPages:
         if tab == "qr":
             values = {"qr_style": read_style(request), "is_unreadable": "unreadable" in request.query_params}
         else:
-            undone = (each for each in history.changes if str(each.version) == request.query_params.get("undone"))
-            values = {
-                "first_change": page_start(request, "changes"),
-                "describe": describe,
-                "plan_reversal": plan_reversal,
-                "is_undone": any(is_undone(change, link) for change in undone),
-            }
+            values = self._history_values(request, link, history)
         return await self._render(request, principal, link, history, tab, **values)
 
     async def update(self, request: Request, principal: Principal) -> Response:
@@ -115,7 +110,8 @@ class LinkPages:
             await self._links.update(principal, link.code, Change(enabled=form["action"] == "enable"), own_hosts)
             return redirect(_tab_url(view, _chosen_tab(request, principal)))
         if "undo" in form:
-            version = await self._undo(principal, link, form["undo"], own_hosts)
+            version = parse_count(form["undo"])
+            await self._undo(principal, link, version, own_hosts)
             return redirect(f"{_tab_url(view, 'history')}&undone={version}")
         try:
             change = read_changes(form, link)
@@ -126,19 +122,6 @@ class LinkPages:
         except InvalidRequest as error:
             return await self._show_settings(request, principal, link, form, error)
         return redirect(f"{_settings_url(view, request)}&saved=1")
-
-    async def _undo(self, principal: Principal, link: Link, version: str, own_hosts: OwnHosts) -> int:
-        """Undo the change that created a version, and return this version. Raises InvalidRequest."""
-        change = await find_change(self._links, principal, link.code, version)
-        if change is None:
-            raise NotFound(Message("This link has no such change."))
-        history = await self._links.history(principal, link.code, _MAX_CHANGES)
-        reversal = plan_reversal(change, link, history, self._now())
-        if reversal.is_possible and not reversal.manual_fields:
-            await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
-        elif not reversal.is_undone:
-            raise LinkChanged
-        return change.version
 
     async def show_qr_code(self, request: Request, principal: Principal) -> Response:
         """Send the QR code of a link as an SVG or PNG file."""
@@ -157,16 +140,38 @@ class LinkPages:
             )
         return response
 
+    async def _undo(self, principal: Principal, link: Link, version: int, own_hosts: OwnHosts) -> None:
+        """Undo the change that created a version, unless it is already undone. Raises InvalidRequest."""
+        history = await self._links.history(principal, link.code, _MAX_CHANGES)
+        change = history.find(version)
+        if change and (undo := plan_complete_undo(change, link, history, self._now())):
+            await self._links.update(principal, link.code, undo, own_hosts, version=link.version)
+        elif not _is_undone(change, link):
+            raise LinkChanged
+
+    def _history_values(self, request: Request, link: Link, history: LinkHistory) -> dict[str, Any]:
+        return {
+            "first_change": page_start(request, "changes"),
+            "shows_confirmation": _is_undone(history.find(_undone_version(request)), link),
+            "describe": describe,
+            "is_undone": partial(_is_undone, link=link),
+            "was_changed_again": partial(was_changed_again, history=history),
+            "plan_complete_undo": partial(plan_complete_undo, link=link, history=history, now=self._now()),
+            "values_to_restore": partial(values_to_restore, link=link, history=history),
+        }
+
     async def _form(self, request: Request, principal: Principal, link: Link) -> Mapping[str, str]:
         """Return the fields of the settings. For `restore` and `undo` in the query, see `show`."""
         zone, query = reader_zone(request), request.query_params
         change = await find_change(self._links, principal, link.code, query.get("restore", ""))
         if change is None:
             return settings_form(link, zone)
-        earlier = replace(link, target=change.fields["target"][0]) if "target" in change.fields else link
+        earlier = link
         if "undo" in query:
             history = await self._links.history(principal, link.code, _MAX_CHANGES)
-            earlier = replace(earlier, **values_to_restore(change, link, history))
+            earlier = replace(link, **values_to_restore(change, link, history))
+        elif "target" in change.fields:
+            earlier = replace(link, target=change.fields["target"][0])
         return settings_form(link, zone) if earlier == link else restoring_form(link, earlier, zone)
 
     async def _show_clicks(self, request: Request, principal: Principal, link: Link) -> Response:
@@ -248,6 +253,15 @@ class LinkPages:
     def _has_all_time(self, link: Link) -> bool:
         """Whether the counts of all days since the link was created are still stored."""
         return self._first_day(link) >= self._analytics.calendar.first_day
+
+
+def _is_undone(change: LinkChange | None, link: Link) -> bool:
+    return change is not None and "deleted_at" not in change.fields and is_undone(change, link)
+
+
+def _undone_version(request: Request) -> int:
+    text = request.query_params.get("undone", "")
+    return int(text) if COUNT.fullmatch(text) else 0
 
 
 def _tabs_for(principal: Principal) -> Mapping[str, str]:

@@ -222,7 +222,7 @@ class ListPages:
             read_counts(self._analytics, [link.code for link in page.links], view.days),
         )
         deleted = await self._find_deleted(request, principal)
-        undo = Undo.read(request.query_params.get("done", ""), request.query_params.getlist("undo"))
+        undo = Undo.from_url(request)
         changed = {*request.query_params.getlist("changed"), *undo.versions}
         has_form = principal.has(Role.EDITOR) and not is_partial(request)
         response = await render(
@@ -243,7 +243,7 @@ class ListPages:
             message=await self._message(request, principal, deleted, undo, page),
             deleted=deleted,
             undo=undo,
-            has_undo_failed=request.query_params.get("done") == "undo_failed",
+            has_undo_failed=request.query_params.get("done") in ("undo_failed", "undo_partly_failed"),
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
             new_tag_name=view.tag and not page.links and await self._links.find_new_tag_name(principal, view.tag),
@@ -269,8 +269,10 @@ class ListPages:
     ) -> str:
         """Return the message that confirms the preceding change, or an empty string."""
         query = request.query_params
-        action, count = ("delete", str(len(deleted))) if deleted else (query.get("done", ""), query.get("count", ""))
-        codes = deleted or list(undo.versions) or query.getlist("changed")
+        action = "delete" if deleted else query.get("done", "")
+        undoable = deleted or list(undo.versions)
+        count = str(len(undoable)) if undoable else query.get("count", "")
+        codes = undoable or query.getlist("changed")
         existing: Collection[str] = ()  # anybody can send a URL with other text in the place of a code
         if 0 < len(codes) <= _MAX_NAMED_LINKS:
             with suppress(Unavailable):

@@ -4,16 +4,21 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
+from starlette.requests import Request
+
 from urlshortener.errors import InvalidRequest, Unavailable
+from urlshortener.links.history import LinkChange
 from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.reversal import is_undone, values_to_restore
+from urlshortener.links.reversal import is_undone, parse_value, values_to_restore, was_changed_again
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
-from urlshortener.web.dashboard.change_descriptions import find_change
 
 _MAX_LINKS = 25  # as many as can be selected in the list
+_SEARCHED_CHANGES = 30  # of each link
+_ITEM = re.compile("([0-9]{1,9}),(.+)")
 
+# The actions that are undone from the history, and the field that each of them changes.
 _CHANGED_FIELDS = {
     "add_tag": "tags",
     "remove_tag": "tags",
@@ -25,9 +30,7 @@ _CHANGED_FIELDS = {
     "enable": "enabled",
     "disable": "enabled",
 }
-"""The actions of the list that are undone from the history, and the field that each of them changes."""
-
-_VERSION_OF_LINK = re.compile("([0-9]{1,9}),(.+)")
+_CLEARING_ACTIONS = {"disable", "remove_end", "remove_expired_url"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,38 +38,53 @@ class Undo:
     """The action that has just changed links in the list, and the new version of each link by code."""
 
     action: str = ""
-    versions: Mapping[str, str] = field(default_factory=dict)
+    versions: Mapping[str, int] = field(default_factory=dict)
 
     @classmethod
-    def read(cls, action: str, texts: Iterable[str]) -> "Undo":
-        """Parse the result of `texts`. Invalid texts are ignored. An action that cannot be undone has no links."""
+    def parse(cls, action: str, items: Iterable[str]) -> "Undo":
+        """Ignore invalid items. If the action cannot be undone, the result has no links."""
         if action not in _CHANGED_FIELDS:
             return cls()
-        matches = list(filter(None, map(_VERSION_OF_LINK.fullmatch, texts)))
-        return cls(action, {match[2]: match[1] for match in matches[:_MAX_LINKS]})
+        matches = list(filter(None, map(_ITEM.fullmatch, items)))
+        return cls(action, {match[2]: int(match[1]) for match in matches[:_MAX_LINKS]})
+
+    @classmethod
+    def from_url(cls, request: Request) -> "Undo":
+        """Read the URL of the list after an action. If another site has opened it, it may be forged, and is ignored."""
+        if request.headers.get("sec-fetch-site", "same-origin") != "same-origin":
+            return cls()
+        return cls.parse(request.query_params.get("done", ""), request.query_params.getlist("undo"))
 
     @property
-    def texts(self) -> list[str]:
-        """A text for each link, to be used in a URL or a form."""
+    def items(self) -> list[str]:
+        """The version and the code of each link, such as `3,sale`, for a URL or a form."""
         return [f"{version},{code}" for code, version in self.versions.items()]
 
 
-async def find_undo(links: LinkService, principal: Principal, action: str, versions: Mapping[str, int]) -> Undo | None:
+async def find_undo(
+    links: LinkService, principal: Principal, action: str, versions: Mapping[str, int], own_hosts: OwnHosts
+) -> Undo | None:
     """Return how to undo the action that has created these versions. Links that it left as they were are omitted.
 
-    Return None if the action cannot be undone, or if the histories cannot be read.
+    Return None if it cannot be undone, for example because all old expiry dates have passed.
     """
     if action not in _CHANGED_FIELDS:
         return None
     try:
-        histories = await links.histories(principal, versions, 1)
+        histories = await links.histories(principal, versions, _SEARCHED_CHANGES)
     except Unavailable:  # the action has succeeded, so this must not look like an error
         return None
-    latest = {code: change.version for code, history in histories.items() for change in history.changes}
-    return Undo(action, {code: str(version) for code, version in versions.items() if latest.get(code, 0) >= version})
+    changes = {code: change for code, history in histories.items() if (change := history.find(versions[code]))}
+    if changes and not any(links.is_valid(_old_values(change), own_hosts) for change in changes.values()):
+        return None
+    return Undo(action, {code: change.version for code, change in changes.items()})
 
 
-async def undo_action(links: LinkService, principal: Principal, undo: Undo, own_hosts: OwnHosts) -> list[str]:
+def _old_values(change: LinkChange) -> Change:
+    return Change(**{name: parse_value(name, old) for name, (old, _) in change.fields.items()})
+
+
+async def apply_undo(links: LinkService, principal: Principal, undo: Undo, own_hosts: OwnHosts) -> list[str]:
     """Undo an action of this principal. Return the codes of the links for which this is not possible.
 
     Each link is changed in a transaction of its own. After an Unavailable error, the call can be repeated.
@@ -86,11 +104,25 @@ async def _undo_own_change(
     links: LinkService, principal: Principal, undo: Undo, code: str, own_hosts: OwnHosts
 ) -> bool:
     link = await links.get(principal, code)
-    change = await find_change(links, principal, link.code, undo.versions[code])
-    # Anybody can send a URL that shows "Undo". It must not revert a change other than the one in its message.
-    if not change or change.changed_by != principal.name or list(change.fields) != [_CHANGED_FIELDS[undo.action]]:
+    history = await links.history(principal, link.code, _SEARCHED_CHANGES)
+    change = history.find(undo.versions[code])
+    # `from_url` cannot detect every forged URL, for example over HTTP. So the change must match the message.
+    if change is None or change.changed_by != principal.name or not _is_result_of(change, undo.action):
         return False
-    if values := values_to_restore(change, link, None):
-        await links.update(principal, link.code, Change(**values), own_hosts, version=link.version)
+    if is_undone(change, link):
         return True
-    return is_undone(change, link)
+    if was_changed_again(change, history):
+        return False
+    values = values_to_restore(change, link, history)
+    await links.update(principal, link.code, Change(**values), own_hosts, version=link.version)
+    return True
+
+
+def _is_result_of(change: LinkChange, action: str) -> bool:
+    name = _CHANGED_FIELDS[action]
+    if list(change.fields) != [name]:
+        return False
+    old, new = change.fields[name]
+    if name == "tags":
+        return {*old} < {*new} if action == "add_tag" else {*old} > {*new}
+    return not new if action in _CLEARING_ACTIONS else bool(new)
