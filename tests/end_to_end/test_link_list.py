@@ -96,6 +96,31 @@ def test_selected_links_get_a_new_target_after_a_preview(chromium: Browser, syst
         expect(page.locator(".links .target")).to_contain_text(["new.example", "new.example"])
 
 
+def test_a_link_is_moved_with_its_parameters_and_moved_back(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://old.example/?ref=partner")
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        target = page.get_by_role("listitem").filter(has_text=code).locator(".target")
+        page.get_by_label(f"Select {code}").check()
+        page.get_by_role("button", name="Change target").click()
+        page.get_by_label("New target").fill("new.example")
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("These parameters will be removed: ref")).to_be_visible()
+        page.get_by_label("Also keep the other parameters").check()
+        expect(page.get_by_text("https://new.example/?ref=partner")).to_be_visible()
+        expect(page.get_by_label("Also keep the other parameters")).to_be_focused()
+        page.get_by_role("button", name="Change the target of 1 link").click()
+        expect(target).to_contain_text("new.example/?ref=partner")
+
+        page.get_by_role("link", name="Select again").click()
+        page.get_by_role("button", name="Change target").click()
+        page.get_by_role("button", name="Use this URL").click()
+        page.get_by_role("button", name="Change the target of 1 link").click()
+        expect(target).to_contain_text("old.example/?ref=partner")
+        page.get_by_role("button", name="Undo").click()
+        expect(target).to_contain_text("new.example/?ref=partner")
+
+
 def test_the_box_above_the_list_shows_whether_all_links_are_selected(chromium: Browser, system: System) -> None:
     for _ in range(2):
         create_link(system, tags=["pair"])

@@ -87,7 +87,10 @@ async def test_a_checkbox_that_was_changed_after_the_preview_gets_another_previe
 ) -> None:
     await created(shortener, code="cat", url=f"{OLD}?page=2")
     preview = await change(browser, action="set_target", new_target=NEW, keep_parameters=previewed, code="cat")
-    assert f"Will be: {expected} " in text_of(await confirm(browser, preview, NEW, keep_parameters=sent))
+    assert ("These parameters will be removed: page" in text_of(preview)) == (not previewed)
+    updated = text_of(await confirm(browser, preview, NEW, keep_parameters=sent))
+    assert f"Will be: {expected} " in updated
+    assert "The preview was out of date" in updated
     assert await location(shortener, "cat") == f"{OLD}?page=2"
 
 
@@ -134,6 +137,22 @@ async def test_the_new_targets_of_selected_links_are_shown_before_they_are_saved
     assert "Changed the target of /mail, /print." in text_of(await browser.get(saved.headers["Location"]))
     assert await location(shortener, "print") == f"{NEW}?utm_source=print"
     assert await location(shortener, "radio") == f"{OLD}?utm_source=radio"
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_links_that_were_moved_together_can_be_moved_back(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    codes = ["mail", "print"]
+    await confirm(browser, await change(browser, action="set_target", new_target=NEW, code=codes), NEW)
+    await change(browser, action="add_tag", tag="moved", code=codes)
+    assert "Previous target" not in text_of(await change(browser, action="set_target", code=[*codes, "radio"]))
+    form = await change(browser, action="set_target", code=codes)
+    assert f"Previous target: {OLD} Use this URL" in text_of(form)
+    preview = await change(browser, action="set_target", new_target="", suggested_target=OLD, code=codes)
+    assert await location(shortener, "mail") == f"{NEW}?utm_source=mail"
+    await confirm(browser, preview, OLD)
+    assert await location(shortener, "mail") == f"{OLD}?utm_source=mail"
 
 
 @pytest.mark.usefixtures("campaign")

@@ -15,6 +15,12 @@ def raw_utm_parameters(url: str) -> Mapping[str, Sequence[str]]:
     return _raw_parameters(url, "utm_")
 
 
+def removed_parameters(old: str, new: str) -> list[str]:
+    """Return the names of the parameters that only the old URL has."""
+    kept = _raw_parameters(new, "")
+    return [name for name in _raw_parameters(old, "") if name not in kept]
+
+
 def _raw_parameters(url: str, prefix: str) -> Mapping[str, Sequence[str]]:
     _, query, _ = split_at_query(url)
     parts: dict[str, list[str]] = {}

@@ -8,9 +8,11 @@ from starlette.responses import Response
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.link_key import is_link_key
 from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
+from urlshortener.links.url_parameters import raw_utm_parameters, removed_parameters, replace_parameters
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import HOME
@@ -20,6 +22,7 @@ from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import render
 
 _MAX_SHOWN_LINKS = 25  # as many as can be selected in the list
+_SEARCHED_CHANGES = 10  # of each link
 
 
 def is_confirmed(form: Mapping[str, str]) -> bool:
@@ -55,13 +58,12 @@ async def show_target_form(
     links = (await service.list(principal, _MAX_SHOWN_LINKS, selection=selection)).links
     if not links:
         raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
-    previews = {}
+    if "suggested_target" in form:
+        form = {**form, "new_target": form["suggested_target"]}
+    changes: list[tuple[Link, str]] = []
     if "new_target" in form and error is None:
         try:
-            targets = service.preview_targets(links, read_target_change(form), own_hosts)
-            previews = {
-                link.code: describe_url_change(link.target, new) for link, new in zip(links, targets, strict=True)
-            }
+            changes = list(zip(links, service.preview_targets(links, read_target_change(form), own_hosts), strict=True))
         except InvalidRequest as preview_error:
             error = preview_error
     back_url = view.url_of(HOME, selected=codes)
@@ -72,7 +74,10 @@ async def show_target_form(
         total=len(links) if codes else await service.count(principal, selection),
         new_target=form.get("new_target", ""),
         keep_parameters=bool(form.get("keep_parameters")),
-        previews=previews,
+        previews={link.code: describe_url_change(link.target, new) for link, new in changes},
+        removed=sorted({name for link, new in changes for name in removed_parameters(link.target, new)}),
+        was_outdated="previewed_target" in form,
+        previous_target="" if form.get("new_target") else await _find_previous_target(service, principal, links),
         errors={"new_target": error_message(error)} if error else {},
         asked_at=now.isoformat(),
         view=view,
@@ -82,3 +87,13 @@ async def show_target_form(
     # Reloading shows the list. A preview must not add another entry to the browser's history.
     response.headers["HX-Push-Url"] = "false" if "new_target" in form else back_url
     return response
+
+
+async def _find_previous_target(service: LinkService, principal: Principal, links: Sequence[Link]) -> str:
+    """Return the previous target of these links without its UTM parameters, or an empty string if they differ."""
+    histories = await service.histories(principal, [link.code for link in links], _SEARCHED_CHANGES)
+    previous = set()
+    for history in histories.values():
+        target = next((change.fields["target"][0] for change in history.changes if "target" in change.fields), "")
+        previous.add(replace_parameters(target, raw_utm_parameters(target), ()))
+    return previous.pop() if len(previous) == 1 else ""

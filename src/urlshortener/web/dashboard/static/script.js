@@ -658,6 +658,11 @@ document.addEventListener("htmx:afterSettle", () => {
   if (keptListTop !== undefined) scrollBy(0, listTop() - keptListTop);
 });
 
+// The checkbox of "Change target" updates the preview.
+document.addEventListener("change", ({ target }) => {
+  if (target.id === "keep-parameters" && target.form.elements.previewed_target) document.getElementById("preview").click();
+});
+
 // All rows share one menu, which keeps the page small. Without scripts, the page of a link has the same actions.
 const codeOf = (row) => row.querySelector("[name=code]").value;
 
