@@ -32,7 +32,7 @@ def test_a_link_is_skipped_by_keyboard(chromium: Browser, system: System, look: 
         page.get_by_label(f"Skip: {skipped}").press("Enter")
         expect(page.get_by_label(f"Do not skip: {skipped}")).to_be_focused()
         check_accessibility(page)
-        page.get_by_role("button", name="Undo their other changes").click()
+        page.get_by_role("button", name="Undo your other changes").click()
         expect(page.get_by_text("Disabled 1 link.")).to_be_visible()
         assert is_enabled(system, skipped) and not is_enabled(system, other)
 
@@ -43,12 +43,12 @@ def test_a_link_stays_skipped_if_another_time_is_typed(chromium: Browser, system
         code, _ = open_preview(page, system)
         page.get_by_label(f"Skip: {code}").click()
         expect(page.get_by_text("will not be changed")).to_be_visible()
-        page.get_by_label("Undo their changes since").fill("2020-01-01T00:00")
-        expect(page.get_by_role("button", name="Undo their other changes since Jan 1, 2020")).to_be_visible()
+        page.get_by_label("Undo your changes since").fill("2020-01-01T00:00")
+        expect(page.get_by_role("button", name="Undo your other changes since Jan 1, 2020")).to_be_visible()
         expect(page.get_by_label(f"Do not skip: {code}")).to_be_visible()
 
 
-@pytest.mark.parametrize("control", ["Undo their changes since", "Undo this too"])
+@pytest.mark.parametrize("control", ["Undo your changes since", "Undo this too"])
 def test_other_actions_are_refused_while_a_link_is_being_skipped(
     chromium: Browser, system: System, control: str
 ) -> None:
@@ -71,10 +71,10 @@ def test_an_incomplete_year_is_not_sent_and_cannot_be_confirmed(chromium: Browse
         open_preview(page, system)
         urls: list[str] = []
         page.on("request", lambda request: urls.append(request.url))
-        page.get_by_label("Undo their changes since").fill("0202-01-01T00:00")
-        expect(page.get_by_role("button", name="Undo their changes")).to_be_hidden()
-        page.get_by_label("Undo their changes since").fill("2020-01-01T00:00")
-        expect(page.get_by_role("button", name="Undo their changes since Jan 1, 2020")).to_be_visible()
+        page.get_by_label("Undo your changes since").fill("0202-01-01T00:00")
+        expect(page.get_by_role("button", name="Undo your changes")).to_be_hidden()
+        page.get_by_label("Undo your changes since").fill("2020-01-01T00:00")
+        expect(page.get_by_role("button", name="Undo your changes since Jan 1, 2020")).to_be_visible()
         assert not any("since=0202" in url for url in urls)
 
 

@@ -99,3 +99,13 @@ def test_every_action_has_a_description(action: Action, clock: Clock) -> None:
 def test_an_action_of_a_later_version_is_shown_by_its_name(clock: Clock) -> None:
     change = AccountChange(clock(), "admin", "key_rotated", "key ci")
     assert describe_account_change(change, Markup("key ci")) == "key_rotated key ci"
+
+
+async def test_undoing_ones_own_changes_does_not_warn_about_invited_colleagues(
+    browser: httpx.AsyncClient, links: Links, people: People, clock: Clock
+) -> None:
+    await people.invite(ADMIN, "colleague@example.org")
+    page = await preview(browser, await create(links, clock, "cat", by=ADMIN), ADMIN.name)
+    [collapsed] = re.findall("(?s)<details><summary>Did somebody else use your account.*?</details>", page.text)
+    assert "colleague@example.org" in collapsed
+    assert "Undo your changes since" in text_of(page)
