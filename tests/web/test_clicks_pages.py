@@ -254,6 +254,13 @@ async def test_a_period_without_clicks_has_advice_instead_of_a_graph(campaign: h
         assert advice in text_of(page) and "<figure>" not in page.text and "Data table" not in page.text
 
 
+async def test_a_link_without_clicks_can_be_tried_unless_it_is_disabled(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="new")
+    assert follow(await browser.get("/ui/links/new"), "Open the short link").endswith("/new")
+    await browser.post("/ui/links/new", data={"action": "disable"})
+    assert "Open the short link" not in (await browser.get("/ui/links/new")).text
+
+
 async def test_the_graph_marks_the_hour_that_has_not_ended(campaign: httpx.AsyncClient) -> None:
     today = await campaign.get("/ui/clicks?period=today")  # it is 10:00
     assert re.search(r'class="current" d="M9.5 [\d.]+L10.5 [\d.]+h.001"', today.text)

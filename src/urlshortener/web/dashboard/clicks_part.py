@@ -22,10 +22,12 @@ async def render_clicks(
     *,
     target_changes: Mapping[str, int] | None = None,
     links: Mapping[str, Link] | None = None,
+    short_url: str = "",
 ) -> str:
     """Return the part as HTML, with a hash of its content.
 
     `target_changes` is the result of `find_target_changes`. `links` has the most clicked links, by code.
+    `short_url` is offered for a test if there are no clicks yet.
     """
     part = await render_text(
         "clicks.html",
@@ -35,6 +37,7 @@ async def render_clicks(
         zone=zone,
         target_changes=target_changes or {},
         links=links or {},
+        short_url=short_url,
         by_source=clicks_by_source(clicks.top_links if clicks else {}, links or {}),
     )
     return part + _version(part)

@@ -183,9 +183,9 @@ class LinkPages:
             self._clicks.explain(view, link.code),
             self._links.history(principal, link.code, _MAX_CHANGES),
         )
-        part = await render_clicks(
-            view, clicks, explanation, zone, target_changes=find_target_changes(history.changes, clicks, zone)
-        )
+        short_url = f"{self._public_url.of(request.scope)}/{link.code}" if link.destination.is_live(self._now()) else ""
+        target_changes = find_target_changes(history.changes, clicks, zone)
+        part = await render_clicks(view, clicks, explanation, zone, target_changes=target_changes, short_url=short_url)
         if is_partial(request):
             return refresh(request, part)
         days = self._clicks.available_days(is_group=False)
