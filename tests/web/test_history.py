@@ -169,7 +169,7 @@ async def test_an_editor_undoes_a_change_and_keeps_later_ones(
     browser: httpx.AsyncClient, links: Links, people: People
 ) -> None:
     await links.service.create(ANA, NewLink("https://example.com/", "cat", title="Cat"), HOSTS)
-    await links.service.update(ADMIN, "cat", Change("https://example.org/", title="Dog", note="First"), HOSTS)
+    await links.service.update(ADMIN, "cat", Change(title="Dog", note="First"), HOSTS)
     await sign_in(browser, people, Role.EDITOR)
     page = await browser.get(HISTORY)
     assert "has been undone" not in (await browser.get(f"{HISTORY}&undone=2")).text
@@ -180,7 +180,7 @@ async def test_an_editor_undoes_a_change_and_keeps_later_ones(
     await links.service.update(ADMIN, "cat", Change(tags=("pets",)), HOSTS)
     assert "The change has been undone." in text_of(await press(browser, page, "Undo"))
     link = await links.service.get(ADMIN, "cat")
-    assert (link.target, link.title, link.note, link.tags) == ("https://example.com/", "Cat", None, ("pets",))
+    assert (link.title, link.note, link.tags) == ("Cat", None, ("pets",))
 
 
 async def test_a_viewer_cannot_undo_a_change(browser: httpx.AsyncClient, links: Links, people: People) -> None:
@@ -208,24 +208,12 @@ async def test_a_change_that_was_partly_overwritten_is_only_undone_after_a_revie
 ) -> None:
     await links.service.create(ADMIN, NewLink("https://first.example/", "cat"), HOSTS)
     await links.service.update(ANA, "cat", Change("https://second.example/", title="Cat"), HOSTS)
-    page = await browser.get(HISTORY)
     link = await links.service.update(ADMIN, "cat", Change("https://third.example/"), HOSTS)
-    assert (await press(browser, page, "Undo")).status_code == 422
+    assert (await browser.post(HISTORY, data={"undo": "2"})).status_code == 422
     assert await links.service.get(ADMIN, "cat") == link
     assert "&restore=2&undo=1" in follow(await browser.get(HISTORY), "Review and undo…")
     form = await settings_form(browser, "cat", restore="2", undo="1")
     assert (form["url"], form["title"]) == ("https://third.example/", "")
-
-
-async def test_undo_does_not_discard_a_later_target_by_the_same_author(
-    browser: httpx.AsyncClient, links: Links
-) -> None:
-    await links.service.create(ADMIN, NewLink("https://first.example/", "cat"), HOSTS)
-    await links.service.update(ANA, "cat", Change("https://second.example/"), HOSTS)
-    page = await browser.get(HISTORY)
-    link = await links.service.update(ANA, "cat", Change("https://third.example/"), HOSTS)
-    assert (await press(browser, page, "Undo")).status_code == 422
-    assert await links.service.get(ADMIN, "cat") == link
 
 
 async def test_restoring_a_link_cannot_be_undone_in_its_history(browser: httpx.AsyncClient, links: Links) -> None:
@@ -236,10 +224,11 @@ async def test_restoring_a_link_cannot_be_undone_in_its_history(browser: httpx.A
     assert (await browser.post(HISTORY, data={"undo": "3"})).status_code == 422
 
 
-async def test_a_url_that_the_same_author_had_set_is_only_restored_after_a_review(
-    browser: httpx.AsyncClient, links: Links
+@pytest.mark.parametrize("creator", [ANA, ADMIN])
+async def test_an_old_url_is_only_restored_after_a_review(
+    browser: httpx.AsyncClient, links: Links, creator: Principal
 ) -> None:
-    await links.service.create(ANA, NewLink("https://first.example/", "cat"), HOSTS)
+    await links.service.create(creator, NewLink("https://first.example/", "cat"), HOSTS)
     link = await links.service.update(ANA, "cat", Change("https://second.example/", title="Cat"), HOSTS)
     await browser.post(HISTORY, data={"undo": "2"})
     assert await links.service.get(ADMIN, "cat") == link

@@ -56,14 +56,6 @@ def was_changed_again(change: LinkChange, history: LinkHistory) -> bool:
     return any(later.version > change.version and names & later.fields.keys() for later in history.changes)
 
 
-def plan_complete_undo(change: LinkChange, link: Link, history: LinkHistory, now: datetime) -> Change | None:
-    """Return the change that restores all old values, or None if that needs a decision or would change nothing."""
-    if "deleted_at" in change.fields or was_changed_again(change, history):
-        return None
-    reversal = plan_reversal(change, link, history, now)
-    return reversal.change if reversal.is_possible and not reversal.manual_fields else None
-
-
 def values_to_restore(change: LinkChange, link: Link, history: LinkHistory | None) -> dict[str, Any]:
     """Return the values that would undo a change, by field. They may be unsafe or invalid."""
     different = _different_values(change, link)

@@ -12,11 +12,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import InvalidParameter, InvalidRequest, LinkChanged, NotFound
-from urlshortener.links.history import LinkChange, LinkHistory
+from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound
+from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import NO_CHANGE, Change, Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.reversal import is_undone, plan_complete_undo, values_to_restore, was_changed_again
+from urlshortener.links.reversal import values_to_restore
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
@@ -27,7 +27,7 @@ from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
 from urlshortener.web.dashboard.downloads import download_clicks
-from urlshortener.web.dashboard.forms import COUNT, parse_count, read_form
+from urlshortener.web.dashboard.forms import parse_count, read_form
 from urlshortener.web.dashboard.link_form import (
     FORWARD_QUERY_LABELS,
     error_messages,
@@ -38,6 +38,7 @@ from urlshortener.web.dashboard.link_form import (
     settings_form,
     with_typed_tag,
 )
+from urlshortener.web.dashboard.link_history import UndoState, plan_direct_undo, undo_state
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.qr_codes import read_style
 from urlshortener.web.dashboard.render import (
@@ -143,21 +144,17 @@ class LinkPages:
     async def _undo(self, principal: Principal, link: Link, version: int, own_hosts: OwnHosts) -> None:
         """Undo the change that created a version, unless it is already undone. Raises InvalidRequest."""
         history = await self._links.history(principal, link.code, _MAX_CHANGES)
-        change = history.find(version)
-        if change and (undo := plan_complete_undo(change, link, history, self._now())):
+        if undo := plan_direct_undo(version, link, history, self._now()):
             await self._links.update(principal, link.code, undo, own_hosts, version=link.version)
-        elif not _is_undone(change, link):
-            raise LinkChanged
 
     def _history_values(self, request: Request, link: Link, history: LinkHistory) -> dict[str, Any]:
+        state_of = partial(undo_state, link=link, history=history, now=self._now())
+        undone = [change for change in history.changes if str(change.version) == request.query_params.get("undone")]
         return {
             "first_change": page_start(request, "changes"),
-            "shows_confirmation": _is_undone(history.find(_undone_version(request)), link),
+            "shows_confirmation": UndoState.UNDONE in map(state_of, undone),
             "describe": describe,
-            "is_undone": partial(_is_undone, link=link),
-            "was_changed_again": partial(was_changed_again, history=history),
-            "plan_complete_undo": partial(plan_complete_undo, link=link, history=history, now=self._now()),
-            "values_to_restore": partial(values_to_restore, link=link, history=history),
+            "undo_state": state_of,
         }
 
     async def _form(self, request: Request, principal: Principal, link: Link) -> Mapping[str, str]:
@@ -253,15 +250,6 @@ class LinkPages:
     def _has_all_time(self, link: Link) -> bool:
         """Whether the counts of all days since the link was created are still stored."""
         return self._first_day(link) >= self._analytics.calendar.first_day
-
-
-def _is_undone(change: LinkChange | None, link: Link) -> bool:
-    return change is not None and "deleted_at" not in change.fields and is_undone(change, link)
-
-
-def _undone_version(request: Request) -> int:
-    text = request.query_params.get("undone", "")
-    return int(text) if COUNT.fullmatch(text) else 0
 
 
 def _tabs_for(principal: Principal) -> Mapping[str, str]:
