@@ -105,7 +105,7 @@ def test_a_link_is_moved_with_its_parameters_and_moved_back(chromium: Browser, s
         page.get_by_role("button", name="Change target").click()
         page.get_by_label("New target").fill("new.example")
         page.keyboard.press("Enter")
-        expect(page.get_by_text("These parameters will be removed: ref")).to_be_visible()
+        expect(page.get_by_text("These parts of the URLs will be removed: ref")).to_be_visible()
         page.get_by_label("Also keep the other parameters").check()
         expect(page.get_by_text("https://new.example/?ref=partner")).to_be_visible()
         expect(page.get_by_label("Also keep the other parameters")).to_be_focused()

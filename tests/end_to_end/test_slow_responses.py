@@ -8,7 +8,7 @@ from playwright.sync_api import Browser, Page, Route, expect
 from tests.end_to_end.browser import message_about, new_page, pages_of, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.held_requests import hold_next, release, wait_for
-from tests.end_to_end.systems import System
+from tests.end_to_end.systems import WITH_KEY, System
 
 IGNORED = "Your last action was ignored"
 
@@ -404,6 +404,36 @@ def test_a_double_click_is_one_action(chromium: Browser, system: System) -> None
         release(page, held)
         expect(message_about(page, "Disabled")).to_be_visible()
         expect(page.get_by_text(IGNORED)).to_be_hidden()
+
+
+def test_a_double_click_undoes_one_change_in_the_history(chromium: Browser, system: System) -> None:
+    code = create_link(system, title="Old")
+    with new_page(chromium) as page:
+        assert page.request.patch(f"{system.shortener}/api/v1/urls/{code}", data={"title": "New"}, headers=WITH_KEY).ok
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=history")
+        undo = page.get_by_role("button", name="Undo")
+        undo.click()
+        expect(page.get_by_text("The change has been undone.")).to_be_visible()
+        undo.evaluate("button => button.addEventListener('click', () => { window.isPressed = true; })")
+        undo.hover()  # the second click may land on the button of the new row
+        page.mouse.down(click_count=2)
+        page.mouse.up(click_count=2)
+        assert not page.evaluate("window.isPressed")
+
+
+def test_the_preview_follows_a_checkbox_that_is_changed_while_it_loads(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://old.example/?ref=partner")
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_label(f"Select {code}").check()
+        page.get_by_role("button", name="Change target").click()
+        page.get_by_label("New target").fill("new.example")
+        held = hold_next(page, "/ui/change")
+        page.keyboard.press("Enter")
+        page.get_by_label("Also keep the other parameters").check()
+        release(page, held)
+        expect(page.get_by_text("https://new.example/?ref=partner")).to_be_visible()
 
 
 def test_input_after_a_delayed_search_is_kept(chromium: Browser, system: System) -> None:

@@ -87,7 +87,7 @@ async def test_a_checkbox_that_was_changed_after_the_preview_gets_another_previe
 ) -> None:
     await created(shortener, code="cat", url=f"{OLD}?page=2")
     preview = await change(browser, action="set_target", new_target=NEW, keep_parameters=previewed, code="cat")
-    assert ("These parameters will be removed: page" in text_of(preview)) == (not previewed)
+    assert ("These parts of the URLs will be removed: page" in text_of(preview)) == (not previewed)
     updated = text_of(await confirm(browser, preview, NEW, keep_parameters=sent))
     assert f"Will be: {expected} " in updated
     assert "The preview was out of date" in updated
@@ -153,6 +153,26 @@ async def test_links_that_were_moved_together_can_be_moved_back(
     assert await location(shortener, "mail") == f"{NEW}?utm_source=mail"
     await confirm(browser, preview, OLD)
     assert await location(shortener, "mail") == f"{OLD}?utm_source=mail"
+    assert "Previous target" not in text_of(await change(browser, action="set_target", code=codes))
+
+
+async def test_the_previous_target_has_the_utm_parameters_that_all_links_shared(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    codes, new = ["mail", "print"], f"{NEW}?utm_campaign=autumn"
+    for code in codes:
+        await shorten(browser, f"{OLD}?utm_source={code}&utm_campaign=spring", code=code)
+    await confirm(browser, await change(browser, action="set_target", new_target=new, code=codes), new)
+    path, offer = "/ui/change?domain=new.example", f"Previous target: {OLD}?utm_campaign=spring Use"
+    assert offer in text_of(await change(browser, path, action="set_target", all="yes"))
+    monkeypatch.setattr(target_form, "_MAX_SHOWN_LINKS", 1)
+    assert "Previous target" not in text_of(await change(browser, path, action="set_target", all="yes"))
+
+
+async def test_the_preview_warns_that_a_fragment_will_be_removed(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, f"{OLD}#/product/42", code="cat")
+    preview = await change(browser, action="set_target", new_target=NEW, code="cat")
+    assert "will be removed: #/product/42" in text_of(preview)
 
 
 @pytest.mark.usefixtures("campaign")
@@ -187,6 +207,7 @@ async def test_all_links_that_match_get_a_new_target_in_steps(
     assert "match these filters: Tag: sale" in text_of(preview)
     assert text_of(preview).count("Will be:") == 2
     assert "Only the 2 newest links are shown." in text_of(preview)
+    assert "The links that are not shown also lose their other parameters" in text_of(preview)
     progress = await confirm(browser, preview, NEW)
     assert (await change(browser, path, **hidden_fields(progress))).status_code == 303
     for code in ("mail", "print", "radio"):

@@ -15,10 +15,11 @@ def raw_utm_parameters(url: str) -> Mapping[str, Sequence[str]]:
     return _raw_parameters(url, "utm_")
 
 
-def removed_parameters(old: str, new: str) -> list[str]:
-    """Return the names of the parameters that only the old URL has."""
-    kept = _raw_parameters(new, "")
-    return [name for name in _raw_parameters(old, "") if name not in kept]
+def removed_parts(old: str, new: str) -> list[str]:
+    """Return the names of the parameters that only the old URL has, and its fragment if the new URL has none."""
+    kept, (_, _, fragment) = _raw_parameters(new, ""), split_at_query(old)
+    names = [name for name in _raw_parameters(old, "") if name not in kept]
+    return [*names, fragment] if fragment and "#" not in new else names
 
 
 def _raw_parameters(url: str, prefix: str) -> Mapping[str, Sequence[str]]:

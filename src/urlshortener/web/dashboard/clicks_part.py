@@ -27,7 +27,7 @@ async def render_clicks(
     """Return the part as HTML, with a hash of its content.
 
     `target_changes` is the result of `find_target_changes`. `links` has the most clicked links, by code.
-    `short_url` is offered for a test if there are no clicks yet.
+    `short_url` is shown as a link if there are no clicks yet.
     """
     part = await render_text(
         "clicks.html",

@@ -8,11 +8,12 @@ from starlette.responses import Response
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.link_key import is_link_key
 from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.url_parameters import raw_utm_parameters, removed_parameters, replace_parameters
+from urlshortener.links.url_parameters import raw_utm_parameters, removed_parts, replace_parameters
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import HOME
@@ -22,11 +23,11 @@ from urlshortener.web.dashboard.list_view import STATES, ListView
 from urlshortener.web.dashboard.render import render
 
 _MAX_SHOWN_LINKS = 25  # as many as can be selected in the list
-_SEARCHED_CHANGES = 10  # of each link
+_SEARCHED_CHANGES = 10  # of each link; the suggestion is only meant for a recent change
 
 
 def is_confirmed(form: Mapping[str, str]) -> bool:
-    """Whether the user has confirmed a preview of the target and the checkbox in this form."""
+    """Whether the user has confirmed a preview with the current target and options."""
     has_same_choice = bool(form.get("keep_parameters")) == bool(form.get("previewed_keep_parameters"))
     return bool(form.get("new_target")) and form["new_target"] == form.get("previewed_target") and has_same_choice
 
@@ -66,18 +67,21 @@ async def show_target_form(
             changes = list(zip(links, service.preview_targets(links, read_target_change(form), own_hosts), strict=True))
         except InvalidRequest as preview_error:
             error = preview_error
+    total = len(links) if codes else await service.count(principal, selection)
+    can_suggest = total == len(links) and not form.get("new_target")
     back_url = view.url_of(HOME, selected=codes)
     response = await render(
         "change_target.html",
         links=links,
         is_all=not codes,
-        total=len(links) if codes else await service.count(principal, selection),
+        total=total,
         new_target=form.get("new_target", ""),
         keep_parameters=bool(form.get("keep_parameters")),
         previews={link.code: describe_url_change(link.target, new) for link, new in changes},
-        removed=sorted({name for link, new in changes for name in removed_parameters(link.target, new)}),
-        was_outdated="previewed_target" in form,
-        previous_target="" if form.get("new_target") else await _find_previous_target(service, principal, links),
+        removed=sorted({part for link, new in changes for part in removed_parts(link.target, new)}),
+        is_suggested="suggested_target" in form,
+        is_preview_outdated="previewed_target" in form,
+        previous_target=await _find_previous_target(service, principal, links) if can_suggest else "",
         errors={"new_target": error_message(error)} if error else {},
         asked_at=now.isoformat(),
         view=view,
@@ -90,10 +94,24 @@ async def show_target_form(
 
 
 async def _find_previous_target(service: LinkService, principal: Principal, links: Sequence[Link]) -> str:
-    """Return the previous target of these links without its UTM parameters, or an empty string if they differ."""
+    """Return the URL that these links had before their last change of target, or an empty string if there is none.
+
+    UTM parameters that differed between the links are left out.
+    """
     histories = await service.histories(principal, [link.code for link in links], _SEARCHED_CHANGES)
-    previous = set()
-    for history in histories.values():
-        target = next((change.fields["target"][0] for change in history.changes if "target" in change.fields), "")
-        previous.add(replace_parameters(target, raw_utm_parameters(target), ()))
-    return previous.pop() if len(previous) == 1 else ""
+    targets = list(map(_previous_target, histories.values()))
+    parameters = list(map(raw_utm_parameters, targets))
+    differing = {
+        name for one in parameters for name in one if any(one[name] != other.get(name) for other in parameters)
+    }
+    urls = {replace_parameters(target, differing, ()) for target in targets}
+    return urls.pop() if len(urls) == 1 else ""
+
+
+def _previous_target(history: LinkHistory) -> str:
+    """Return an empty string if the last change restored an earlier target, because the replaced one may be harmful."""
+    changes = [change.fields["target"] for change in history.changes if "target" in change.fields]
+    if not changes:
+        return ""
+    (previous, current), *earlier = changes
+    return "" if any(old == current for old, _ in earlier) else str(previous)

@@ -658,10 +658,13 @@ document.addEventListener("htmx:afterSettle", () => {
   if (keptListTop !== undefined) scrollBy(0, listTop() - keptListTop);
 });
 
-// The checkbox of "Change target" updates the preview.
-document.addEventListener("change", ({ target }) => {
-  if (target.id === "keep-parameters" && target.form.elements.previewed_target) document.getElementById("preview").click();
-});
+// The checkbox of "Change target" updates the preview, also if it was changed while the previous one was loading.
+function updateTargetPreview() {
+  const box = document.getElementById("keep-parameters");
+  if (box?.form.elements.previewed_target && !hasDefault(box)) document.getElementById("preview").click();
+}
+document.addEventListener("change", ({ target }) => target.id === "keep-parameters" && updateTargetPreview());
+document.addEventListener("htmx:afterSettle", updateTargetPreview);
 
 // All rows share one menu, which keeps the page small. Without scripts, the page of a link has the same actions.
 const codeOf = (row) => row.querySelector("[name=code]").value;
