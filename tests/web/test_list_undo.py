@@ -8,10 +8,11 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.pages import change, follow, press_undo, text_of
-from urlshortener.errors import StoreUnavailable
+from urlshortener.errors import OutcomeUnknown, StoreUnavailable
 from urlshortener.links.history import changed_fields
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
 
@@ -104,6 +105,22 @@ async def test_an_expiry_date_that_has_passed_is_not_restored(
 async def test_there_is_no_undo_if_all_old_expiry_dates_have_passed(browser: httpx.AsyncClient, clock: Clock) -> None:
     clock.advance(hours=2)
     assert "Removed the expiry date from /cat, /dog. Select again" in text_of(await act(browser, action="remove_end"))
+
+
+async def test_an_action_can_be_undone_if_its_write_was_retried_after_it_had_succeeded(
+    browser: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    change_many = SqlLinkRepository.change_many
+
+    async def lose_the_first_response(*arguments: Any, **options: Any) -> None:
+        monkeypatch.setattr(SqlLinkRepository, "change_many", change_many)
+        await change_many(*arguments, **options)
+        raise OutcomeUnknown
+
+    monkeypatch.setattr(SqlLinkRepository, "change_many", lose_the_first_response)
+    page = await act(browser, action="disable")
+    assert [link.version for link in await read(links)] == [3, 3]
+    assert "Undid the change to /cat, /dog." in text_of(await press_undo(browser, page))
 
 
 async def test_an_action_that_changes_nothing_says_so(browser: httpx.AsyncClient) -> None:

@@ -1,7 +1,7 @@
 """A change of many links."""
 
 import dataclasses
-from collections.abc import Iterable, Mapping
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -94,16 +94,12 @@ class BulkChange:
 class ChangedLinks:
     """The outcome of a request to change many links."""
 
-    versions: Mapping[str, int]  # the new version of each link, by code
+    links: Sequence[Link]  # with their new values
     next: PageCursor | None = None  # where the next request continues, or None if all links were changed
-
-    @classmethod
-    def of(cls, links: Iterable[Link], next_page: PageCursor | None = None) -> "ChangedLinks":
-        return cls({link.code: link.version for link in links}, next_page)
 
     @property
     def count(self) -> int:
-        return len(self.versions)
+        return len(self.links)
 
 
 @dataclass(frozen=True, slots=True)

@@ -147,7 +147,7 @@ class LinkWriter:
             with self._cache.reading() as reading:
                 page = await self._store.change_page(limit, after, selection, change, now, by=by)
                 self._put_changed(page.links, reading)
-            return ChangedLinks.of(page.links, page.next)
+            return ChangedLinks(page.links, page.next)
 
         return await self._write(attempt, settles=False)
 
@@ -184,7 +184,7 @@ class LinkWriter:
         with self._cache.reading() as reading:
             links = await self._store.change_many(codes, change, now, space=space, by=by)
             self._put_changed(links, reading)
-        return ChangedLinks.of(links)
+        return ChangedLinks(links)
 
     def _put_changed(self, links: Iterable[Link], reading: PendingRead) -> None:
         for link in links:

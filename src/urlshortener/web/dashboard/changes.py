@@ -208,7 +208,7 @@ class ChangePages:
         changed = await self._links.change_many(principal, codes, change, own_hosts)
         if change.delete:  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
-        undo = await find_undo(self._links, principal, form["action"], changed.versions, own_hosts)
+        undo = await find_undo(self._links, principal, form["action"], changed.links, own_hosts)
         return _finished(view, form, changed.count if undo is None else len(undo.versions), codes, undo)
 
     async def _undo(self, request: Request, principal: Principal, undo: Undo) -> Response:

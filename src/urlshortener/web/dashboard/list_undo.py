@@ -1,14 +1,14 @@
 """Undoes the action that has just changed links in the list."""
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from starlette.requests import Request
 
 from urlshortener.errors import InvalidRequest, Unavailable
-from urlshortener.links.history import LinkChange
-from urlshortener.links.link import Change
+from urlshortener.links.history import LinkChange, LinkHistory
+from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import is_undone, parse_value, values_to_restore, was_changed_again
 from urlshortener.links.service import LinkService
@@ -62,22 +62,32 @@ class Undo:
 
 
 async def find_undo(
-    links: LinkService, principal: Principal, action: str, versions: Mapping[str, int], own_hosts: OwnHosts
+    links: LinkService, principal: Principal, action: str, changed: Sequence[Link], own_hosts: OwnHosts
 ) -> Undo | None:
-    """Return how to undo the action that has created these versions. Links that it left as they were are omitted.
+    """Return how to undo the action that has just written these links. Links that it left as they were are omitted.
 
     Return None if it cannot be undone, for example because all old expiry dates have passed.
     """
     if action not in _CHANGED_FIELDS:
         return None
     try:
-        histories = await links.histories(principal, versions, _SEARCHED_CHANGES)
+        histories = await links.histories(principal, [link.code for link in changed], _SEARCHED_CHANGES)
     except Unavailable:  # the action has succeeded, so this must not look like an error
         return None
-    changes = {code: change for code, history in histories.items() if (change := history.find(versions[code]))}
+    changes = {
+        link.code: change
+        for link in changed
+        if link.code in histories and (change := _change_by_action(link, histories[link.code], action))
+    }
     if changes and not any(links.is_valid(_old_values(change), own_hosts) for change in changes.values()):
         return None
     return Undo(action, {code: change.version for code, change in changes.items()})
+
+
+def _change_by_action(link: Link, history: LinkHistory, action: str) -> LinkChange | None:
+    """Find the change by its time. The link has a higher version if the write was retried after it had succeeded."""
+    at_that_time = (change for change in history.changes if change.changed_at == link.updated_at)
+    return next((change for change in at_that_time if _is_result_of(change, action)), None)
 
 
 def _old_values(change: LinkChange) -> Change:
