@@ -156,6 +156,17 @@ async def test_the_page_shows_ten_changes_at_a_time(browser: httpx.AsyncClient, 
     assert "Earlier changes" not in earlier.text
 
 
+async def test_long_changes_are_spread_over_more_pages(browser: httpx.AsyncClient, links: Links) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat"), HOSTS)
+    for number in range(10):
+        url = f"https://example.com/{number}/{'a' * 300}"
+        await links.service.update(ADMIN, "cat", Change(url, expired_url=url, note=url, title=str(number)), HOSTS)
+    pages = [await browser.get(HISTORY)]
+    while "Earlier changes" in pages[-1].text:
+        pages.append(await browser.get(follow(pages[-1], "Earlier changes")))
+    assert [re.findall(r"to “(\d)”", page.text) for page in pages] == [[*"987"], [*"654"], [*"321"], ["0"]]
+
+
 @pytest.mark.parametrize("path", ["/ui/links/cat?tab=history", "/ui/activity?name=admin"])
 async def test_html_in_a_change_is_escaped(browser: httpx.AsyncClient, links: Links, path: str) -> None:
     await links.service.create(ADMIN, NewLink("https://example.com/", "cat"), HOSTS)

@@ -22,7 +22,7 @@ from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import HOME
-from urlshortener.web.dashboard.change_descriptions import describe, find_change, find_target_changes
+from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe, find_change, find_target_changes
 from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
@@ -54,6 +54,7 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.qr_code import MEDIA_TYPES, qr_code
 
 _MAX_CHANGES = 100  # for the history, and for the target changes that the graph marks
+_CHANGES_ON_A_PAGE = 10  # fewer if they are long
 _TABS = {
     "clicks": Message("Clicks"),
     "settings": Message("Settings"),
@@ -150,8 +151,11 @@ class LinkPages:
     def _history_values(self, request: Request, link: Link, history: LinkHistory) -> dict[str, Any]:
         state_of = partial(undo_state, link=link, history=history, now=self._now())
         undone = [change for change in history.changes if str(change.version) == request.query_params.get("undone")]
+        first = page_start(request, "changes")
+        candidates = history.changes[first : first + _CHANGES_ON_A_PAGE]
         return {
-            "first_change": page_start(request, "changes"),
+            "first_change": first,
+            "end": first + count_that_fit(("", change.changed_by, change.fields) for change in candidates),
             "shows_confirmation": UndoState.UNDONE in map(state_of, undone),
             "describe": describe,
             "undo_state": state_of,
