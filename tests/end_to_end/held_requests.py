@@ -10,6 +10,7 @@ def hold_next(page: Page, url_part: str) -> list[Route]:
     """Hold back the next request whose URL contains this text. It is added to the returned list."""
     held: list[Route] = []
     page.route(re.compile(re.escape(url_part)), lambda route: route.fallback() if held else held.append(route))
+    page.evaluate("0")  # wait for the page: a request that starts immediately after `route` can bypass it
     return held
 
 
