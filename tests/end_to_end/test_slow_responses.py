@@ -24,6 +24,17 @@ def save_title_slowly(page: Page, system: System) -> list[Route]:
     return held
 
 
+def preview_target_slowly(page: Page, system: System, code: str, url: str) -> list[Route]:
+    """Open "Change target" for a link, and request the preview of a URL. Return the held request."""
+    sign_in(page, system)
+    page.get_by_label(f"Select {code}").check()
+    page.get_by_role("button", name="Change target").click()
+    page.get_by_label("New target").fill(url)
+    held = hold_next(page, "/ui/change")
+    page.keyboard.press("Enter")
+    return held
+
+
 def test_the_link_that_was_clicked_last_is_opened(chromium: Browser, system: System) -> None:
     first, second = create_link(system), create_link(system)
     with new_page(chromium, has_errors=True) as page:  # htmx logs cancelled requests
@@ -233,12 +244,7 @@ def test_links_that_are_selected_during_a_change_stay_selected(chromium: Browser
 def test_a_target_that_is_typed_during_its_preview_is_kept(chromium: Browser, system: System) -> None:
     code = create_link(system)
     with new_page(chromium) as page:
-        sign_in(page, system)
-        page.get_by_label(f"Select {code}").check()
-        page.get_by_role("button", name="Change target").click()
-        page.get_by_label("New target").fill("new.example/one")
-        held = hold_next(page, "/ui/change")
-        page.keyboard.press("Enter")
+        held = preview_target_slowly(page, system, code, "new.example/one")
         page.keyboard.type("/more")
         release(page, held)
         expect(page.get_by_text("This is a preview.")).to_be_visible()
@@ -425,12 +431,7 @@ def test_a_double_click_undoes_one_change_in_the_history(chromium: Browser, syst
 def test_the_preview_follows_a_checkbox_that_is_changed_while_it_loads(chromium: Browser, system: System) -> None:
     code = create_link(system, "https://old.example/?ref=partner")
     with new_page(chromium) as page:
-        sign_in(page, system)
-        page.get_by_label(f"Select {code}").check()
-        page.get_by_role("button", name="Change target").click()
-        page.get_by_label("New target").fill("new.example")
-        held = hold_next(page, "/ui/change")
-        page.keyboard.press("Enter")
+        held = preview_target_slowly(page, system, code, "new.example")
         page.get_by_label("Also keep the other parameters").check()
         release(page, held)
         expect(page.get_by_text("https://new.example/?ref=partner")).to_be_visible()

@@ -165,7 +165,7 @@ async def test_the_previous_target_has_the_utm_parameters_that_all_links_shared(
     await confirm(browser, await change(browser, action="set_target", new_target=new, code=codes), new)
     path, offer = "/ui/change?domain=new.example", f"Previous target: {OLD}?utm_campaign=spring Use"
     assert offer in text_of(await change(browser, path, action="set_target", all="yes"))
-    monkeypatch.setattr(target_form, "_MAX_SHOWN_LINKS", 1)
+    monkeypatch.setattr(target_form, "LINKS_ON_A_PAGE", 1)
     assert "Previous target" not in text_of(await change(browser, path, action="set_target", all="yes"))
 
 
@@ -201,7 +201,7 @@ async def test_all_links_that_match_get_a_new_target_in_steps(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
-    monkeypatch.setattr(target_form, "_MAX_SHOWN_LINKS", 2)
+    monkeypatch.setattr(target_form, "LINKS_ON_A_PAGE", 2)
     path = "/ui/change?tag=sale"
     preview = await change(browser, path, action="set_target", new_target=NEW, all="yes")
     assert "match these filters: Tag: sale" in text_of(preview)

@@ -259,7 +259,7 @@ async def test_an_error_that_is_not_about_the_input_keeps_the_form(
 async def test_the_list_stops_counting_if_many_links_match(
     browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("urlshortener.web.dashboard.list_page._LINKS_ON_A_PAGE", 1)
+    monkeypatch.setattr("urlshortener.web.dashboard.list_page.LINKS_ON_A_PAGE", 1)
     monkeypatch.setattr("urlshortener.web.dashboard.list_page._MAX_TOTAL", 2)
     for _ in range(4):
         await shorten(browser, "https://example.com/")

@@ -1,4 +1,4 @@
-"""The tab "History" of a link: what each change offers, and how it is undone."""
+"""Decides whether and how a change in the history of a link can be undone."""
 
 from datetime import datetime
 from enum import Enum, auto

@@ -39,8 +39,8 @@ from urlshortener.web.dashboard.link_form import (
     with_typed_tag,
 )
 from urlshortener.web.dashboard.list_undo import Undo
+from urlshortener.web.dashboard.list_view import LINKS_ON_A_PAGE, SORTS, STATES, ListView, common_tags
 from urlshortener.web.dashboard.list_view import PERIODS as LIST_PERIODS
-from urlshortener.web.dashboard.list_view import SORTS, STATES, ListView, common_tags
 from urlshortener.web.dashboard.qr_codes import (
     MAX_QR_CODES,
     QR_CODES_ON_A_PAGE,
@@ -64,7 +64,6 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import local_end
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
-_LINKS_ON_A_PAGE = 25
 _MAX_NAMED_LINKS = 3  # in a message
 _NEW_LINK_AGE = timedelta(minutes=2)  # a younger link has probably not been shared yet
 
@@ -175,7 +174,7 @@ class ListPages:
         view = ListView.read(request.query_params, origin, reader_zone(request))
         selection = view.selection
         if codes := request.query_params.getlist("code"):
-            selection = LinkFilter(codes=tuple(codes[:_LINKS_ON_A_PAGE]))
+            selection = LinkFilter(codes=tuple(codes[:LINKS_ON_A_PAGE]))
         clicks = ExportedClicks(self._links, self._analytics)
         response = await export_links(self._links, principal, selection, view.sort, origin, read_clicks=clicks.read)
         if filters := [name for name in (view.tag, view.domain, view.q, view.state) if name]:
@@ -191,7 +190,7 @@ class ListPages:
         origin = self._public_url.of(request.scope)
         view = ListView.read(request.query_params, origin, reader_zone(request))
         back_url = view.url(after=view.after)
-        if codes := request.query_params.getlist("code")[:_LINKS_ON_A_PAGE]:
+        if codes := request.query_params.getlist("code")[:LINKS_ON_A_PAGE]:
             links = [await self._links.get(principal, code) for code in codes]
             back_url = view.url_of(HOME, selected=codes)
             return await show_qr_codes(request, links, origin, back_url, total=len(links), now=self._now())
@@ -216,7 +215,7 @@ class ListPages:
         origin = self._public_url.of(request.scope)
         view = ListView.read(request.query_params, origin, reader_zone(request))
         after = parse_cursor(view.after, view.sort) if view.after else None
-        page = await self._links.list(principal, _LINKS_ON_A_PAGE, after, view.selection, view.sort)
+        page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.sort)
         total, counts = await asyncio.gather(
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),

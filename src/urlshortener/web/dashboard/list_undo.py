@@ -13,8 +13,8 @@ from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import is_undone, parse_value, values_to_restore, was_changed_again
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
+from urlshortener.web.dashboard.list_view import LINKS_ON_A_PAGE
 
-_MAX_LINKS = 25  # as many as can be selected in the list
 _SEARCHED_CHANGES = 30  # of each link
 _ITEM = re.compile("([0-9]{1,9}),(.+)")
 
@@ -42,11 +42,11 @@ class Undo:
 
     @classmethod
     def parse(cls, action: str, items: Iterable[str]) -> "Undo":
-        """Ignore invalid items. If the action cannot be undone, the result has no links."""
+        """Parse items such as `3,sale`, and ignore invalid ones. An action that cannot be undone has no links."""
         if action not in _CHANGED_FIELDS:
             return cls()
         matches = list(filter(None, map(_ITEM.fullmatch, items)))
-        return cls(action, {match[2]: int(match[1]) for match in matches[:_MAX_LINKS]})
+        return cls(action, {match[2]: int(match[1]) for match in matches[:LINKS_ON_A_PAGE]})
 
     @classmethod
     def from_url(cls, request: Request) -> "Undo":
@@ -77,15 +77,16 @@ async def find_undo(
     changes = {
         link.code: change
         for link in changed
-        if link.code in histories and (change := _change_by_action(link, histories[link.code], action))
+        if link.code in histories and (change := _find_latest_change(link, histories[link.code], action))
     }
     if changes and not any(links.is_valid(_old_values(change), own_hosts) for change in changes.values()):
         return None
     return Undo(action, {code: change.version for code, change in changes.items()})
 
 
-def _change_by_action(link: Link, history: LinkHistory, action: str) -> LinkChange | None:
-    """Find the change by its time. The link has a higher version if the write was retried after it had succeeded."""
+def _find_latest_change(link: Link, history: LinkHistory, action: str) -> LinkChange | None:
+    """Return the change that the action has just made to a link, or None if it left the link as it was."""
+    # The version would not identify the change, because a write that is retried after it has succeeded increases it.
     at_that_time = (change for change in history.changes if change.changed_at == link.updated_at)
     return next((change for change in at_that_time if _is_result_of(change, action)), None)
 

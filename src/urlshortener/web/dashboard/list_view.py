@@ -32,6 +32,7 @@ from urlshortener.links.target_url import normalise_domain
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
 
+LINKS_ON_A_PAGE = 25  # also the most that can be selected
 _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)

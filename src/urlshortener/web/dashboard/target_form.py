@@ -19,10 +19,9 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.change_descriptions import describe_url_change
 from urlshortener.web.dashboard.link_form import error_message, with_scheme
-from urlshortener.web.dashboard.list_view import STATES, ListView
+from urlshortener.web.dashboard.list_view import LINKS_ON_A_PAGE, STATES, ListView
 from urlshortener.web.dashboard.render import render
 
-_MAX_SHOWN_LINKS = 25  # as many as can be selected in the list
 _SEARCHED_CHANGES = 10  # of each link; the suggestion is only meant for a recent change
 
 
@@ -56,7 +55,7 @@ async def show_target_form(
     confirmed change has failed.
     """
     selection = LinkFilter(codes=tuple(filter(is_link_key, codes))) if codes else view.selection
-    links = (await service.list(principal, _MAX_SHOWN_LINKS, selection=selection)).links
+    links = (await service.list(principal, LINKS_ON_A_PAGE, selection=selection)).links
     if not links:
         raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
     if "suggested_target" in form:
@@ -109,7 +108,7 @@ async def _find_previous_target(service: LinkService, principal: Principal, link
 
 
 def _previous_target(history: LinkHistory) -> str:
-    """Return an empty string if the last change restored an earlier target, because the replaced one may be harmful."""
+    """Return the previous target. The result is empty if there is none, or if it was reverted and may be harmful."""
     changes = [change.fields["target"] for change in history.changes if "target" in change.fields]
     if not changes:
         return ""
