@@ -76,6 +76,26 @@ async def test_later_changes_of_other_fields_and_tags_are_kept(browser: httpx.As
     assert [(link.title, link.tags) for link in await read(links)] == [("Cat", ("new", "pets")), (None, ())]
 
 
+@pytest.mark.parametrize("new_name", ["offer", "pets"])
+async def test_an_added_tag_is_removed_after_it_was_renamed_or_merged(
+    browser: httpx.AsyncClient, links: Links, new_name: str
+) -> None:
+    page = await act(browser, action="add_tag", tag="sale")
+    await links.service.rename_tag(BEN, "sale", new_name)
+    assert "Undid the change to /cat, /dog." in text_of(await press_undo(browser, page))
+    assert [link.tags for link in await read(links)] == [("pets",), ()]
+
+
+async def test_a_later_tag_is_kept_if_the_added_tag_was_merged_into_it(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    page = await act(browser, action="add_tag", tag="sale")
+    await links.service.update(BEN, "dog", Change(tags=("offer", "sale")), HOSTS)
+    await links.service.rename_tag(BEN, "sale", "offer")
+    await press_undo(browser, page)
+    assert [link.tags for link in await read(links)] == [("pets",), ("offer",)]
+
+
 async def test_a_later_target_is_kept_and_its_link_is_named(browser: httpx.AsyncClient, links: Links) -> None:
     page = await set_target(browser)
     await links.service.update(BEN, "cat", Change("https://ben.example/"), HOSTS)
