@@ -10,12 +10,12 @@ from urlshortener.analytics.locations import UNKNOWN
 from urlshortener.analytics.sources import DIRECT, QR_CODE
 from urlshortener.analytics.user_agents import OTHER
 from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
+from urlshortener.links.url_parameters import raw_utm_parameters, replace_parameters
 from urlshortener.messages import Message
 from urlshortener.principal import Role
 from urlshortener.web.translation import country_name, translate
 
 _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8
-_CAMPAIGN_QUERY = re.compile("utm_[a-z]+=[^&#]+(?:&utm_[a-z]+=[^&#]+)*")
 _USUAL_PREFIX = re.compile(r"^https://(?:www\.(?=[\w-]+\.\w))?")  # `www.com` keeps its first part
 _ADDRESS = re.compile(r"((?:\w+://)?+[^/?#]+)(/[^?#]{4,})(/[^?#]{11}.*)")  # host, directory, rest
 _MAX_LENGTH_ON_PHONE = 28  # longer addresses are shortened on phones
@@ -88,17 +88,16 @@ def readable_url(url: str) -> str:
 
 
 def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[str]]:
-    """Shorten a target for a list. If its query has only UTM parameters, remove it and return their values too.
+    """Shorten a target for a list. Remove its UTM parameters, and return their values separately.
 
     Values that are already shown as a tag or in the path are left out, except the source: phones show no tags.
     """
     url = _USUAL_PREFIX.sub("", url)
-    address, _, query = url.partition("?")
-    if not _CAMPAIGN_QUERY.fullmatch(query):
-        return readable_url(url), []
-    parameters = (part.partition("=") for part in query.replace("%20", " ").split("&"))
-    shown = {*shown_tags, *address.split("/")}
-    values = [value for name, _, value in parameters if name == "utm_source" or value not in shown]
+    utm = raw_utm_parameters(url)
+    address = replace_parameters(url, utm, ())
+    parameters = (part.replace("%20", " ").partition("=") for parts in utm.values() for part in parts)
+    shown = {*shown_tags, *address.partition("?")[0].split("/")}
+    values = [value for name, _, value in parameters if value and (name == "utm_source" or value not in shown)]
     return readable_url(address), list(map(readable_url, values))
 
 
