@@ -187,6 +187,17 @@ def test_arrow_keys_move_through_the_list(chromium: Browser, system: System) -> 
         expect(rows.nth(1).get_by_role("link").first).to_be_focused()
 
 
+def test_the_down_key_leaves_the_url_field_only_while_it_is_empty(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 1)
+        for key in ("x", "ArrowDown"):
+            page.keyboard.press(key)
+        expect(page.get_by_label("Shorten a link")).to_be_focused()
+        for key in ("Backspace", "ArrowDown"):
+            page.keyboard.press(key)
+        expect(rows.first.get_by_role("link").first).to_be_focused()
+
+
 def test_arrow_keys_move_through_an_open_menu(chromium: Browser, system: System) -> None:
     code = create_link(system)
     with new_page(chromium) as page:

@@ -939,20 +939,21 @@ document.addEventListener("keydown", (event) => {
   }
   if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk".includes(event.key)) return;
   if (!usesShortcuts() || event.target.closest("dialog") || document.querySelector(":popover-open")) return;
+  const isInEmptyUrl = event.target.matches(".shorten #url:placeholder-shown");
   if (event.target.matches(TEXT_FIELD)) {
     if (event.key === "Escape" && document.querySelector("#shortcuts, .settings")) {
       event.preventDefault(); // the browser would empty the search field, but the list would stay filtered
       event.target.blur();
     }
     // The URL field has the focus when the list appears. While it is empty, / and ? are shortcuts: no URL begins with them.
-    const isShortcut = event.target.matches(".shorten #url:placeholder-shown") && "/?".includes(event.key);
+    const isShortcut = isInEmptyUrl && "/?".includes(event.key);
     if (!isShortcut && event.key !== "ArrowDown") return;
   }
   const isInRow = event.target.matches("#links .name > a");
   const actions = {
     "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1), Enter: openLink,
     // From the search field, do not move into an outdated list.
-    ArrowDown: () => (event.target.id === "search" ? !unappliedFilters.size : isInRow) && goToLink(1),
+    ArrowDown: () => (event.target.id === "search" ? !unappliedFilters.size : isInRow || isInEmptyUrl) && goToLink(1),
     ArrowUp: () => isInRow && goToLink(-1),
   };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
