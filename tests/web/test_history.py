@@ -246,6 +246,8 @@ async def test_an_old_url_is_only_restored_after_a_review(
     assert follow(await browser.get(HISTORY), "Review and undo…").endswith("&tab=settings&restore=2&undo=1#url")
     form = await settings_form(browser, "cat", restore="2", undo="1")
     assert (form["url"], form["title"]) == ("https://first.example/", "")
+    settings = await browser.get("/ui/links/cat?tab=settings&restore=2&undo=1")
+    assert "<ul><li>Target URL</li><li>Title</li></ul>" in settings.text
 
 
 async def test_an_expiry_date_that_has_passed_is_filled_into_the_settings(
@@ -256,5 +258,5 @@ async def test_an_expiry_date_that_has_passed_is_filled_into_the_settings(
     await links.service.update(ADMIN, "cat", Change(expires_at=None), HOSTS)
     clock.advance(hours=2)
     settings = text_of(await browser.get(follow(await browser.get(HISTORY), "Review and undo…")))
-    assert "These are the earlier settings." in settings
+    assert "Save them to undo the change. Valid until Target URL" in settings
     assert "This expiry date has passed." in settings

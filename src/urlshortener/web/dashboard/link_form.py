@@ -220,9 +220,10 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
     return Change(**values)
 
 
-def has_edits(form: Mapping[str, str]) -> bool:
-    """Whether a field of the settings differs from its saved value."""
-    return any(_is_edited(form, name) for name in form if f"shown_{name}" in form)
+def edited_settings(form: Mapping[str, str]) -> set[str]:
+    """Return the names of the fields that differ from their saved values. A date and its time count as one field."""
+    edited = (name for name in form if f"shown_{name}" in form and _is_edited(form, name))
+    return {name.removesuffix("_time").removesuffix("_exact") for name in edited}
 
 
 def has_past_end(form: Mapping[str, str], now: datetime) -> bool:

@@ -30,8 +30,8 @@ from urlshortener.web.dashboard.downloads import download_clicks
 from urlshortener.web.dashboard.forms import parse_count, read_form
 from urlshortener.web.dashboard.link_form import (
     FORWARD_QUERY_LABELS,
+    edited_settings,
     error_messages,
-    has_edits,
     has_past_end,
     read_changes,
     restoring_form,
@@ -209,7 +209,7 @@ class LinkPages:
             "form_url": _settings_url(self._view(request, link), request),
             "activity_name": request.query_params.get("activity"),
             "is_undo": "undo" in request.query_params,
-            "is_restoring": not error and has_edits(form),
+            "restored_fields": () if error else edited_settings(form),
             "has_past_end": has_past_end(form, self._now()),
             "is_saved": "saved" in request.query_params,
             "parameters": PARAMETERS,
