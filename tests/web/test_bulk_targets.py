@@ -106,6 +106,16 @@ async def test_every_step_of_a_long_change_keeps_the_parameters(
     assert [await location(shortener, code) for code in ("cat", "dog")] == [f"{NEW}?pet=cat", f"{NEW}?pet=dog"]
 
 
+@pytest.mark.parametrize(("keep", "text"), [("on", "keeps its other parameters"), ("", "other parameters are removed")])
+async def test_the_second_confirmation_says_what_happens_to_the_parameters(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, keep: str, text: str
+) -> None:
+    await created(shortener, code="cat", url=OLD)
+    path = "/ui/change?domain=old.example"
+    preview = await change(browser, path, action="set_target", new_target=NEW, keep_parameters=keep, all="yes")
+    assert text in text_of(await confirm(browser, preview, NEW, keep_parameters=keep, total="0"))
+
+
 @pytest.mark.parametrize("url", ["", "javascript:alert(1)", "https://ana:secret@example.com/"])
 async def test_an_invalid_target_is_rejected(shortener: httpx.AsyncClient, url: str) -> None:
     body = {"codes": ["cat"], "change": {"url": url}}
