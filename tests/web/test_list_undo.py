@@ -109,7 +109,8 @@ async def test_a_later_target_is_kept_and_its_link_is_named(browser: httpx.Async
 async def test_a_deleted_link_does_not_stop_the_undo(browser: httpx.AsyncClient, links: Links) -> None:
     page = await act(browser, action="disable")
     await links.service.delete(BEN, "cat")
-    assert "Undid the change, except for /cat." in text_of(await press_undo(browser, page))
+    result = text_of(await press_undo(browser, page))
+    assert "Undid the change, except for /cat." in result and "changed again or deleted" in result
     assert (await links.service.get(ADMIN, "dog")).enabled
 
 

@@ -78,8 +78,8 @@ _ACTIONS = {
 }
 _UNDO_RESULTS = {
     "undo": Message("Undid the change to %(links)s."),
-    "undo_partly_failed": Message("Undid the change, except for %(links)s. See the history for details."),
-    "undo_failed": Message("Could not undo the change to %(links)s. See the history for details."),
+    "undo_partly_failed": Message("Undid the change, except for %(links)s."),
+    "undo_failed": Message("Could not undo the change to %(links)s."),
 }
 _RESULTS = {action: result for action, (_, result) in _ACTIONS.items()} | _UNDO_RESULTS
 _ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
