@@ -244,6 +244,12 @@ async def test_the_explanation_derives_the_number_of_the_period(
     assert "in this period9 Bots− 2 Clicks by people= 7" in text_of(page)
 
 
+async def test_a_link_that_was_never_clicked_has_only_one_figure(campaign: httpx.AsyncClient) -> None:
+    await shorten(campaign, "https://example.com/", code="new")
+    assert "Clicks by people0 Why is it this number?" in text_of(await campaign.get("/ui/links/new"))
+    assert "Bots (not included)0" in text_of(await campaign.get("/ui/links/cat?from=2026-10-01&to=2026-10-02"))
+
+
 async def test_a_period_without_clicks_has_advice_instead_of_a_graph(campaign: httpx.AsyncClient) -> None:
     await shorten(campaign, "https://example.com/", code="new")
     for path, advice in (
