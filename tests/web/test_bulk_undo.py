@@ -472,7 +472,7 @@ async def test_the_creation_of_a_deleted_link_can_be_chosen_as_the_start(
     await links.service.delete(INTRUDER, "prize")
     urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
     since_deletion, since_creation = [text_of(await browser.get(html.unescape(url))) for url in urls]
-    assert re.search(f"Will be restored .* prize Target: {EVIL}", since_deletion) and "kept" in since_deletion
+    assert re.search(f"will be restored .* prize Target: {EVIL}", since_deletion) and "kept" in since_deletion
     assert f"prize (deleted) Target: {EVIL} This link stays deleted." in since_creation
 
 
@@ -594,7 +594,7 @@ async def test_the_preview_says_what_will_happen_to_each_link(
     page = await preview(browser, clock())
     assert re.findall(r"<h3>(.*?) <span.*?<a href[^>]*>(\w+)", page.text, re.DOTALL) == [
         ("Check these afterwards", "refused"),
-        ("Will be restored", "gone"),
+        ("Deleted links that will be restored", "gone"),
         ("Will be enabled", "off"),
         ("Will be disabled", "new"),
         ("Will be deleted again", "old"),

@@ -42,7 +42,7 @@ class _Outcome(Enum):
 
     REVIEW = Message("Check these afterwards")
     REVERTED = Message("Will be reverted")
-    RESTORED = Message("Will be restored")
+    RESTORED = Message("Deleted links that will be restored")
     ENABLED = Message("Will be enabled")
     DISABLED = Message("Will be disabled")
     DELETED = Message("Will be deleted again")
