@@ -85,7 +85,7 @@ async def test_without_a_name_the_activity_of_everybody_is_shown(
         ("en", Change(forward_path=True), "key ci turned on forwarding to subpages for cat"),
         ("en", Change(title=None), "key ci removed the title of cat (was “Cat”)"),
         ("de", Change(enabled=False), "Schlüssel ci hat cat (Cat) deaktiviert"),
-        ("ja", Change(note="x"), "cat (Cat)のメモを「x」に設定しました"),
+        ("ja", Change(note="x"), "cat (Cat)のメモを「x」に設定"),
     ],
 )
 async def test_a_row_is_a_sentence_that_names_the_link_once(
