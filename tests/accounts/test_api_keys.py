@@ -164,7 +164,7 @@ async def test_names_are_never_reused(keys: ApiKeys) -> None:
     key, _ = await keys.create(ADMIN, "newsletter", Role.EDITOR)
     await keys.revoke(ADMIN, key.id)
     assert not await keys.revoke(ADMIN, key.id)
-    with pytest.raises(InvalidBody, match="Another key has or had this name"):
+    with pytest.raises(InvalidBody, match="already used by a current or former key"):
         await keys.create(ADMIN, "newsletter", Role.VIEWER)
 
 

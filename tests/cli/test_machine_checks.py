@@ -145,7 +145,7 @@ async def test_the_end_of_the_certificate_is_checked(
     async with _server(200, context=_certificate(tmp_path, days)) as url:
         assert _has(await _check(url, data), Level.ERROR, "its certificate is not valid: self-signed certificate")
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "certificate.pem"))
-        assert _has(await _check(url, data), level, f"its certificate ends in {days - 1} days")
+        assert _has(await _check(url, data), level, f"its certificate expires in {days - 1} days")
 
 
 @pytest.mark.parametrize(

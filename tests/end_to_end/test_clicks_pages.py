@@ -237,7 +237,7 @@ def test_the_links_of_a_campaign_are_created_and_found_on_a_phone(chromium: Brow
         page.get_by_label("Name of the tag").fill("bargain")
         page.keyboard.press("Enter")
         page.get_by_role("button", name="Rename the tag “best seller” to “bargain”").click()
-        expect(page.get_by_text("Renamed the tag of 2 links.")).to_be_visible()
+        expect(page.get_by_text("Renamed the tag on 2 links.")).to_be_visible()
         expect(page.get_by_role("heading", level=1)).to_have_text("Tag “bargain”")
 
 

@@ -179,7 +179,7 @@ def test_the_form_shows_the_new_name_of_a_renamed_campaign_tag(chromium: Browser
         page.get_by_label("Name of the tag").fill("harvest")
         page.keyboard.press("Enter")
         page.locator("main:has-text('Rename the tag') form button").click()
-        expect(page.get_by_text("Renamed the tag of")).to_be_visible()
+        expect(page.get_by_text("Renamed the tag on")).to_be_visible()
         page.goto(f"{pages_of(system)}/ui")
         for section in ("Title, tags, expiry", "Campaign (UTM)"):
             page.get_by_text(section).click()

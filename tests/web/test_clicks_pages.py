@@ -65,7 +65,7 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
     question = await campaign.post(action, data={**hidden_fields(tag_page), "action": "rename_tag", "tag": "Easter"})
     assert follow(question, "Cancel") == "/ui/tags/spring%20sale?period=30d"
     renamed = await campaign.post(action, data=hidden_fields(question), follow_redirects=True)
-    assert renamed.url.path == "/ui/tags/easter" and "Renamed the tag of 2 links." in text_of(renamed)
+    assert renamed.url.path == "/ui/tags/easter" and "Renamed the tag on 2 links." in text_of(renamed)
     assert figures(renamed)["Clicks by people"] == "27"
     assert "easter 2 links 0 pets 1 link 0 Edit About these numbers" in text_of(await campaign.get("/ui/tags"))
 
@@ -74,7 +74,7 @@ async def test_deleting_a_tag_on_its_page_leads_to_the_remaining_tags(campaign: 
     form = {**hidden_fields(await campaign.get("/ui/tags/pets")), "action": "delete_tag"}
     question = await campaign.post("/ui/change?tag=pets", data=form)
     page = await campaign.post("/ui/change?tag=pets", data=hidden_fields(question), follow_redirects=True)
-    assert page.url.path == "/ui/tags" and "Deleted the tag of 1 link." in text_of(page)
+    assert page.url.path == "/ui/tags" and "Deleted the tag from 1 link." in text_of(page)
     assert "spring sale" in page.text and "pets" not in page.text
 
 

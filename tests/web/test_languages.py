@@ -120,7 +120,9 @@ async def test_history_and_explanation_are_translated_but_not_what_people_wrote(
     await browser.post("/ui/links/cat", data={**await settings_form(browser, "cat"), "title": "50% off"})
     await stats.record([access_event("cat", 1, clock.at)])
     page = text_of(await browser.get("/ui/links/cat?why=1"))
-    assert "hat den Titel von „Today“ in „50% off“ geändert" in text_of(await browser.get("/ui/links/cat?tab=history"))
+    assert "hat den Titel in „50% off“ geändert (vorher „Today“)" in text_of(
+        await browser.get("/ui/links/cat?tab=history")
+    )
     assert "Nicht gezählt werden" in page
     assert "Not counted" in (await browser.get("/api/v1/analytics/cat/explain", headers={"X-Api-Key": API_KEY})).text
 

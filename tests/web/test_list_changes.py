@@ -231,7 +231,7 @@ async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.Asyn
     assert len(await found(browser, tag="spring")) == 5
     deleting = await change(browser, "/ui/change?tag=spring", action="delete_tag", tag="", all="yes")
     deleted = await change(browser, "/ui/change?tag=spring", **hidden_fields(deleting))
-    assert "Deleted the tag of 5 links." in await result_of(browser, deleted)
+    assert "Deleted the tag from 5 links." in await result_of(browser, deleted)
     assert await found(browser, tag="spring") == []
     assert "It may have been renamed or deleted." in text_of(await browser.get("/ui?tag=spring&sort=clicks"))
     assert "It may have been renamed" not in text_of(await browser.get("/ui?tag=spring&q=cat"))

@@ -392,7 +392,7 @@ async def test_only_a_trusted_proxy_can_sign_people_in(
         if name is None:
             assert response.headers["Location"].startswith("/ui/sign-in")
         else:
-            assert f"Where {name} is signed in" in response.text
+            assert f"where {name} is signed in" in response.text
             created = await visitor.post("/ui", data={"url": "https://example.com/"}, headers=headers)
             assert created.status_code == 303
 
@@ -408,7 +408,7 @@ async def test_headers_that_a_client_may_have_added_are_ignored(visitor: httpx.A
 async def test_a_sign_in_at_the_proxy_replaces_the_session_of_somebody_else(browser: httpx.AsyncClient) -> None:
     with connected_from(browser, "10.0.0.1"):
         page = await browser.get("/ui/account", headers={"Remote-User": "ben", "Remote-Groups": "guests"})
-    assert "Where user ben is signed in" in page.text
+    assert "where user ben is signed in" in page.text
 
 
 async def test_a_new_password_does_not_change_the_role(browser: httpx.AsyncClient, people: People) -> None:

@@ -43,7 +43,7 @@ async def test_a_sign_in_link_works_once(visitor: httpx.AsyncClient, sessions: S
     visitor.cookies.clear()
     response = await visitor.get(link)
     assert response.status_code == 410
-    assert "was used before" in response.text
+    assert "has already been used" in response.text
 
 
 @pytest.mark.parametrize(("wanted", "page"), [("/ui/live", "/ui/live"), ("//other.example/ui", "/ui")])

@@ -109,7 +109,9 @@ class ApiKeys:
         try:
             await self._database.write(work)
         except RowRefused:  # the names of keys are unique, because the history of links refers to them
-            raise InvalidBody(Message("Another key has or had this name. Choose another one."), "name") from None
+            raise InvalidBody(
+                Message("This name is already used by a current or former key. Choose another one."), "name"
+            ) from None
         return key, secret
 
     async def list(self, principal: Principal) -> Sequence[ApiKey]:

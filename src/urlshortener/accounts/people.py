@@ -286,7 +286,7 @@ def _require_admin(principal: Principal) -> None:
     """Raise Forbidden unless the principal is an admin, and NotFound for an admin of another space."""
     principal.require(Role.ADMIN)
     if principal.space != FIRST_SPACE:
-        raise NotFound(Message("Only the first space has people."))
+        raise NotFound(Message("People can only be managed in the first space."))
 
 
 def normalise_email(email: str) -> str:

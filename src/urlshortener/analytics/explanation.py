@@ -209,8 +209,8 @@ def _describe_bots(stats: LinkStats | None) -> Sequence[str]:
     people = stats.access_count - stats.bots
     return [
         Message(
-            "Since the link was created, %(bots)s of %(total)s clicks came from bots, such as search engines, "
-            "link previews, automated browsers and curl, so %(people)s came from people.",
+            "Of the %(total)s clicks since the link was created, %(people)s came from people and %(bots)s from bots, "
+            "such as search engines, link previews, automated browsers and curl.",
             bots=stats.bots,
             total=stats.access_count,
             people=people,

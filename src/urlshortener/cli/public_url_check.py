@@ -148,7 +148,7 @@ def _check_certificate(subject: str, answer: _Answer) -> list[Finding]:
     if answer.certificate_end is None:
         return []
     days = (answer.certificate_end - utc_now()).days
-    description = Message("its certificate ends in %(days)s days", days=days)
+    description = Message("its certificate expires in %(days)s days", days=days)
     if days < _MIN_CERTIFICATE_DAYS:
         advice = Message("Renew it. The log of the proxy or of certbot says why that has failed.")
         return [error(subject, description, advice)]

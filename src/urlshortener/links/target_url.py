@@ -94,7 +94,7 @@ def normalise_domain(text: str) -> str:
     except ValueError:
         host = ""
     if not _ASCII_DOMAIN.fullmatch(host):
-        raise InvalidUrl(Message("This is not a domain. A domain is, for example, example.com."), "domain")
+        raise InvalidUrl(Message("This is not a domain. Enter a domain such as example.com."), "domain")
     return host
 
 

@@ -28,7 +28,7 @@ _HEADERS = {
 _PROBLEMS: dict[int | str, tuple[str, str]] = {
     "NOT_STARTED": (
         Message("This link does not work yet"),
-        Message("It will start later. Try again then, or ask the person who shared it."),
+        Message("It will become active later. Try again then, or ask the person who shared it."),
     ),
     403: (Message("Not allowed"), Message("Your role does not allow this. Ask an admin to change it.")),
     404: (

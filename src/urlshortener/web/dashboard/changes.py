@@ -51,8 +51,8 @@ _FIELDS_OF_A_STEP = (
 _ACTIONS = {
     "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added the tag to %(links)s.")),
     "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed the tag from %(links)s.")),
-    "rename_tag": (Message("Rename the tag “%(old_tag)s” to “%(tag)s”"), Message("Renamed the tag of %(links)s.")),
-    "delete_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Deleted the tag of %(links)s.")),
+    "rename_tag": (Message("Rename the tag “%(old_tag)s” to “%(tag)s”"), Message("Renamed the tag on %(links)s.")),
+    "delete_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Deleted the tag from %(links)s.")),
     "set_target": (Message("Change the target of %(links)s"), Message("Changed the target of %(links)s.")),
     "set_end": (
         Message("Set the expiry date of %(links)s to %(end)s"),

@@ -39,7 +39,7 @@ _LABELS = {
 _TAG_CHECKBOXES = {"campaign_tag": "utm_campaign", "source_tag": "utm_source"}  # each turns a parameter into a tag
 
 FORWARD_QUERY_LABELS = {
-    IF_NONE: Message("Pass on if the page has none"),
+    IF_NONE: Message("Pass on if the target has none"),
     MERGE: Message("Always pass on"),
     NEVER: Message("Never pass on"),
 }

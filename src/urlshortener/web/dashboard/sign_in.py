@@ -206,7 +206,7 @@ class SignIn:
         if token is None:
             if await self._find_principal(request):  # the same link again, in the same browser
                 return redirect(HOME)
-            return await self._form_page(HOME, Message("This sign-in link was used before or has expired."), 410)
+            return await self._form_page(HOME, Message("This sign-in link has already been used or has expired."), 410)
         return self._signed_in(request, token, _page_after(request.query_params.get("next")))
 
     async def _sign_out(self, request: Request) -> Response:
