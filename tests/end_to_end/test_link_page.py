@@ -93,6 +93,32 @@ def test_a_change_is_undone_in_the_history(chromium: Browser, system: System, ha
             check_accessibility(page)
 
 
+def test_a_double_click_on_a_link_does_not_reach_the_next_page(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link", name="Edit").click()
+        expect(page.get_by_label("Target URL")).to_be_focused()
+        page.get_by_label("Enabled").hover()
+        page.mouse.down(click_count=2)
+        page.mouse.up(click_count=2)
+        expect(page.get_by_label("Enabled")).to_be_checked()
+        expect(page.get_by_label("Target URL")).to_be_focused()
+
+
+def test_without_scripts_a_button_cannot_be_clicked_as_soon_as_it_appears(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium, java_script_enabled=False) as page:
+        sign_in(page, system)
+        devtools = page.context.new_cdp_session(page)
+        devtools.send("Animation.enable")
+        devtools.send("Animation.setPlaybackRate", {"playbackRate": 0})
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
+        save = page.get_by_role("button", name="Save")
+        expect(save).to_have_css("pointer-events", "none")
+        devtools.send("Animation.setPlaybackRate", {"playbackRate": 1})
+        save.click()
+        expect(page.get_by_text("Saved.")).to_be_visible()
+
+
 def test_the_form_for_undoing_a_change_can_be_left_without_a_question(chromium: Browser, system: System) -> None:
     code = create_link(system, "https://old.example/", title="Old", tags=["old"])
     change = {"url": TARGET, "title": "New", "tags": ["new"], "enabled": False, "forward_query": "never"}

@@ -168,14 +168,17 @@ document.addEventListener("htmx:confirm", (event) => {
   if (isSendingForm()) event.preventDefault();
 });
 
-// A double click on a button is one action, even if the response has put something else under the pointer.
-let clickedButton;
-document.addEventListener("click", (event) => {
-  if (event.detail === 1) clickedButton = event.target.closest("button");
-  if (event.detail < 2 || !clickedButton || clickedButton.isConnected && !isSendingForm()) return;
-  event.preventDefault();
-  event.stopPropagation();
-}, true);
+// A double click on a button or link is one action, even if the response has put something else under the pointer.
+// Its second `mousedown` is ignored too, because it would move the focus.
+let clickedControl;
+for (const name of ["mousedown", "click"]) {
+  document.addEventListener(name, (event) => {
+    if (event.detail === 1) clickedControl = event.target.closest("a, button");
+    if (event.detail < 2 || !clickedControl || clickedControl.isConnected && !isSendingForm()) return;
+    event.preventDefault();
+    event.stopPropagation();
+  }, true);
+}
 
 // While the button of a form is disabled, the browser ignores Enter without any event for the form.
 document.addEventListener("keydown", ({ isComposing, key, target }) => {
