@@ -198,6 +198,21 @@ def test_the_down_key_leaves_the_url_field_only_while_it_is_empty(chromium: Brow
         expect(rows.first.get_by_role("link").first).to_be_focused()
 
 
+@pytest.mark.parametrize(("first_key", "text"), [("a", "ad"), ("ArrowDown", "d")])
+def test_closing_the_suggested_tags_does_not_turn_letters_into_shortcuts(
+    chromium: Browser, system: System, first_key: str, text: str
+) -> None:
+    create_link(system, tags=["ads"])
+    with new_page(chromium) as page:
+        open_list(page, system, 1)
+        for key in ("ArrowDown", "t"):
+            page.keyboard.press(key)
+        expect(page.locator("#listed-tags option", has_text="ads").first).to_be_attached()
+        for key in (first_key, "Escape", "d"):
+            page.keyboard.press(key)
+        expect(page.get_by_label("Tag", exact=True)).to_have_value(text)
+
+
 def test_arrow_keys_move_through_an_open_menu(chromium: Browser, system: System) -> None:
     code = create_link(system)
     with new_page(chromium) as page:

@@ -66,9 +66,11 @@ def test_releasing_enter_late_does_not_add_the_start_of_the_next_tag(chromium: B
 
 def test_after_typing_only_the_second_escape_leaves_the_field(chromium: Browser, system: System) -> None:
     """The first one closes the suggestions."""
+    create_link(system, tags=["about"])
     with new_page(chromium) as page:
         field = open_settings(page, system, create_link(system))
-        field.press_sequentially("web")
+        field.press_sequentially("abo")
+        expect(page.locator("#listed-tags option", has_text="about").first).to_be_attached()
         page.keyboard.press("Escape")
         expect(field).to_be_focused()
         page.keyboard.press("Escape")

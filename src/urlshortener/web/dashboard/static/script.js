@@ -535,15 +535,12 @@ document.addEventListener("paste", (event) => {
 
 // Enter adds a tag. In the empty field, it submits the form, and Backspace makes the last tag editable again.
 let isEnterPending = false;
-let maySuggestionsBeOpen = false;
 
 document.addEventListener("keydown", (event) => {
   const { isComposing, key, keyCode, repeat, target } = event;
   const isTagKey = target.name === "typed_tag" && !isComposing && keyCode !== 229; // Safari ends a composition before its Enter
   isEnterPending = isTagKey && key === "Enter";
   if (!isTagKey) return;
-  if (key === "Escape" && target.value && maySuggestionsBeOpen) event.stopPropagation(); // close them, but stay in the field
-  maySuggestionsBeOpen = key !== "Escape";
   const tags = chosenTags();
   if (key !== "Backspace" || target.value || !tags.length || repeat) return;
   event.preventDefault();
@@ -926,6 +923,20 @@ function openShortcuts() {
   list?.scrollTo(0, 0);
   return Boolean(list);
 }
+
+// If a field may be showing suggestions, Escape only closes them. Outside the field, letters would be shortcuts.
+let previousKey;
+
+function mayShowSuggestions({ list, value }) {
+  if (!list || previousKey === "Escape" || !value && previousKey !== "ArrowDown") return false;
+  return [...list.options].some((option) => option.value.toLowerCase().includes(value.toLowerCase()));
+}
+
+document.addEventListener("keydown", (event) => {
+  if (event.isComposing) return;
+  if (event.key === "Escape" && mayShowSuggestions(event.target)) event.stopPropagation();
+  previousKey = event.key;
+}, true);
 
 // A response may remove a field while somebody types in it. The rest of their text must not be taken for shortcuts.
 const TYPING_PAUSE_MS = 1000;
