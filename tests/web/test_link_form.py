@@ -66,6 +66,14 @@ async def test_an_outdated_form_changes_only_the_edited_parts_of_the_target(
     assert (await links.service.get(ADMIN, "cat")).target == target
 
 
+async def test_an_outdated_form_changes_only_the_edited_tags(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat", tags="kept, removed here, removed there")
+    outdated = await settings_form(browser, "cat")
+    await save(browser, "cat", tags="kept, removed here, added there, both")
+    await browser.post("/ui/links/cat", data={**outdated, "tags": "kept, removed there, added here, Both"})
+    assert (await links.service.get(ADMIN, "cat")).tags == ("added here", "added there", "both", "kept")
+
+
 @pytest.mark.parametrize("old", ["https://example.com/", "https://example.com/?utm_medium=a+b&size=2"])
 async def test_a_restored_target_gets_no_parameters_of_the_current_one(
     browser: httpx.AsyncClient, links: Links, old: str

@@ -202,7 +202,7 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
     """Return what was changed in the form for a link. Raises InvalidRequest."""
     readers: dict[str, Callable[[str], Any]] = {
         "title": str,
-        "tags": lambda _: _read_tags(form),
+        "tags": lambda _: _merge_tags(form, link.tags),
         "note": lambda text: text.replace("\r\n", "\n"),
         "enabled": bool,
         "expired_url": lambda text: with_scheme(text) or None,
@@ -218,6 +218,13 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
     if any(_is_edited(form, name) for name in ("url", *PARAMETERS)):
         values["target"] = _read_target(form, link.target)
     return Change(**values)
+
+
+def _merge_tags(form: Mapping[str, str], current: Collection[str]) -> list[str]:
+    """Return the tags in the form, plus those added and minus those removed since the form was shown."""
+    shown = set(form.get("shown_tags", "").split(", "))
+    kept = [tag for tag in _read_tags(form) if tag in current or tag not in shown]
+    return [*kept, *(tag for tag in current if tag not in shown and tag not in kept)]
 
 
 def edited_settings(form: Mapping[str, str]) -> set[str]:
