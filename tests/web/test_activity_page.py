@@ -557,7 +557,7 @@ async def test_the_undo_includes_the_whole_latest_burst_of_changes(
     page = await browser.get("/ui/activity?name=admin")
     preview = await browser.get(follow(page, "Undo several actions…"), follow_redirects=True)
     assert "example.com/first" in text_of(preview).partition("Last action that will be kept")[0]
-    assert "also active just before" not in preview.text
+    assert "more actions just before" not in preview.text
 
     only_last = await browser.get("/ui/activity/undo", params={"name": "admin", "since": clock.at.isoformat()})
     assert (await browser.get(follow(only_last, "Include them"), follow_redirects=True)).url == preview.url
