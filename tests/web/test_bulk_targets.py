@@ -106,7 +106,7 @@ async def test_every_step_of_a_long_change_keeps_the_parameters(
     assert [await location(shortener, code) for code in ("cat", "dog")] == [f"{NEW}?pet=cat", f"{NEW}?pet=dog"]
 
 
-@pytest.mark.parametrize(("keep", "text"), [("on", "keeps its other parameters"), ("", "other parameters are removed")])
+@pytest.mark.parametrize(("keep", "text"), [("on", "keeps the parameters"), ("", "other parameters are removed")])
 async def test_the_second_confirmation_says_what_happens_to_the_parameters(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient, keep: str, text: str
 ) -> None:
