@@ -39,12 +39,21 @@ def _error(folder: Path, settings: Mapping[str, str] = {}, command: Sequence[str
     return messages[0]
 
 
+def _with_private_mounts(script: str) -> list[str]:
+    """Return a command that runs a script in its own mount namespace. If that is forbidden, skip, except in CI."""
+    command = ["unshare", "--map-root-user", "--mount", "sh", "-c"]
+    probe = subprocess.run([*command, "true"], capture_output=True, text=True, check=False, timeout=30)
+    if probe.returncode and os.environ.get("CI") != "true":
+        pytest.skip(f"user namespaces are not available, as in most containers: {probe.stderr.strip()}")
+    return [*command, script]
+
+
 @pytest.mark.parametrize(
     ("options", "expected"), [("size=64k", "is full (64 KiB free)"), ("ro", "is on a read-only file system")]
 )
 def test_a_full_or_read_only_disk_is_named(tmp_path: Path, options: str, expected: str) -> None:
     mount = f"mount -t tmpfs -o {options} tmpfs {shlex.quote(str(tmp_path))} && exec {shlex.join(_RUN)}"
-    error = _error(tmp_path, command=["unshare", "--map-root-user", "--mount", "sh", "-c", mount])
+    error = _error(tmp_path, command=_with_private_mounts(mount))
     assert str(tmp_path) in error
     assert expected in error
 
@@ -52,7 +61,7 @@ def test_a_full_or_read_only_disk_is_named(tmp_path: Path, options: str, expecte
 def test_a_disk_with_data_that_has_become_read_only_is_named(tmp_path: Path) -> None:
     folder = shlex.quote(str(tmp_path))
     mount = f"mount -t tmpfs tmpfs {folder} && touch {folder}/links.db && mount -o remount,bind,ro {folder}"
-    command = ["unshare", "--map-root-user", "--mount", "sh", "-c", f"{mount} && exec {shlex.join(_RUN)}"]
+    command = _with_private_mounts(f"{mount} && exec {shlex.join(_RUN)}")
     assert "is on a read-only file system" in _error(tmp_path, command=command)
 
 
