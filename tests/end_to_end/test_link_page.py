@@ -111,6 +111,10 @@ def test_without_scripts_a_button_cannot_be_clicked_as_soon_as_it_appears(chromi
         devtools = page.context.new_cdp_session(page)
         devtools.send("Animation.enable")
         devtools.send("Animation.setPlaybackRate", {"playbackRate": 0})
+        deleted = create_link(system)
+        assert page.request.delete(f"{system.shortener}/api/v1/urls/{deleted}", headers=WITH_KEY).ok
+        page.goto(f"{pages_of(system)}/ui?state=deleted&q={deleted}")  # this button is outside its form
+        expect(page.get_by_role("button", name=f"Restore {deleted}")).to_have_css("pointer-events", "none")
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
         save = page.get_by_role("button", name="Save")
         expect(save).to_have_css("pointer-events", "none")

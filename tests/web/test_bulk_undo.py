@@ -472,7 +472,8 @@ async def test_the_creation_of_a_deleted_link_can_be_chosen_as_the_start(
     await links.service.delete(INTRUDER, "prize")
     urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
     since_deletion, since_creation = [text_of(await browser.get(html.unescape(url))) for url in urls]
-    assert re.search(f"will be restored .* prize Target: {EVIL}", since_deletion) and "kept" in since_deletion
+    assert re.search(f"Deleted links that will be restored .* prize Target: {EVIL}", since_deletion)
+    assert "kept" in since_deletion
     assert f"prize (deleted) Target: {EVIL} This link stays deleted." in since_creation
 
 
