@@ -89,3 +89,10 @@ async def test_a_rename_applies_only_to_its_space(links: LinkService) -> None:
     assert await links.find_new_tag_name(team, "first") is None
     await links.delete_tag(team, "second")
     assert await new_names(links) == ["second", None, None]
+
+
+async def test_a_history_has_the_current_names_of_its_renamed_tags(links: LinkService) -> None:
+    await links.rename_tag(ADMIN, "second", "third")
+    await links.create(ADMIN, NewLink(URL, "dog", tags=["second"]), HOSTS)
+    assert (await links.history(ADMIN, "cat", 10)).renamed_tags == {"first": "third"}
+    assert (await links.histories(ADMIN, ["cat", "dog"], 10))["cat"].renamed_tags == {"first": "third"}

@@ -113,3 +113,14 @@ async def test_the_pages_together_have_every_entry_once(
         pages.append(await browser.get(follow(pages[-1], "Earlier changes")))
     counts = re.findall(r"(?:created|the tags of) (?:link\d+|(?:at least )?(\d+) links)", " ".join(map(text_of, pages)))
     assert sum(int(count or 1) for count in counts) == sum(sizes)
+
+
+async def test_adding_a_tag_to_many_links_is_not_undone_by_renaming_it(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES[:5])
+    await links.service.change_many(INTRUDER, CODES[:5], BulkChange(add_tags=("spam",)), NO_HOSTS)
+    await links.service.rename_tag(ADMIN, "spam", "review")
+    assert "5 links /link004 /link003" in text_of(await browser.get("/ui/activity?name=ci"))
+    await links.service.delete_tag(ADMIN, "review")
+    assert "5 links /link004 undone" in text_of(await browser.get("/ui/activity?name=ci"))

@@ -4,6 +4,7 @@ import html
 import re
 from dataclasses import replace
 from datetime import timedelta
+from itertools import pairwise
 
 import httpx
 import pytest
@@ -225,6 +226,28 @@ async def test_a_change_that_was_partly_overwritten_is_only_undone_after_a_revie
     assert "&restore=2&undo=1" in follow(await browser.get(HISTORY), "Review and undo…")
     form = await settings_form(browser, "cat", restore="2", undo="1")
     assert (form["url"], form["title"]) == ("https://third.example/", "")
+
+
+@pytest.mark.parametrize("names", [("offer",), ("offer", "deal"), ("offer", "sale")])
+async def test_an_added_tag_can_be_undone_after_it_was_renamed(
+    browser: httpx.AsyncClient, links: Links, names: tuple[str, ...]
+) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat", tags=["pets"]), HOSTS)
+    await links.service.update(ANA, "cat", Change(tags=("pets", "sale")), HOSTS)
+    for old, new in pairwise(("sale", *names)):
+        await links.service.rename_tag(ADMIN, old, new)
+    assert 'name="undo" value="2"' in (await browser.get(HISTORY)).text
+    result = await browser.post(HISTORY, data={"undo": "2"}, follow_redirects=True)
+    assert "The change has been undone." in text_of(result)
+    assert (await links.service.get(ADMIN, "cat")).tags == ("pets",)
+
+
+async def test_a_tag_that_replaced_an_added_tag_on_one_link_is_kept(browser: httpx.AsyncClient, links: Links) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat"), HOSTS)
+    await links.service.update(ANA, "cat", Change(tags=("sale",)), HOSTS)
+    await links.service.update(ADMIN, "cat", Change(tags=("pets",)), HOSTS)
+    await browser.post(HISTORY, data={"undo": "2"})
+    assert (await links.service.get(ADMIN, "cat")).tags == ("pets",)
 
 
 async def test_restoring_a_link_cannot_be_undone_in_its_history(browser: httpx.AsyncClient, links: Links) -> None:

@@ -1,7 +1,7 @@
 """The history of a link: who changed it, when, and how."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple
 
@@ -20,6 +20,13 @@ class LinkChange:
     fields: Mapping[str, tuple[Any, Any]]
     """The values of each changed field of Link before and after the change. Times are text (RFC 3339)."""
 
+    @property
+    def replaced_tag(self) -> tuple[str, str] | None:
+        """The old and the new tag, if the change only replaced one tag with another, as a rename does."""
+        old, new = map(set, self.fields.get("tags", ((), ())))
+        is_replacement = len(self.fields) == len(old - new) == len(new - old) == 1
+        return (*(old - new), *(new - old)) if is_replacement else None
+
 
 @dataclass(frozen=True, slots=True)
 class LinkHistory:
@@ -29,6 +36,8 @@ class LinkHistory:
     created_by: str | None  # None if an earlier version of this program created the link
     changes: Sequence[LinkChange]  # newest first
     next: int | None  # the version before which the next page begins, or None on the last page
+    renamed_tags: Mapping[str, str] = field(default_factory=dict)
+    """The current names of the tags that these changes have replaced, if they were renamed on all links."""
 
     def find(self, version: int) -> LinkChange | None:
         """Return the change that created this version, if it is on this page."""

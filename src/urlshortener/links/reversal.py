@@ -42,12 +42,12 @@ def plan_reversal(change: LinkChange, link: Link, history: LinkHistory | None, n
     manual = {name for name in URL_FIELDS if name in values and not _is_old_url_trusted(change, name, history)}
     manual |= find_invalid_fields(values, link, now)
     possible = {name: value for name, value in values.items() if name not in manual}
-    return Reversal(Change(**possible), frozenset(manual), is_undone(change, link))
+    return Reversal(Change(**possible), frozenset(manual), is_undone(change, link, history))
 
 
-def is_undone(change: LinkChange, link: Link) -> bool:
+def is_undone(change: LinkChange, link: Link, history: LinkHistory | None) -> bool:
     """Whether every field of a change has its old value again. Deleting and restoring are ignored."""
-    return not _different_values(change, link)
+    return not _different_values(change, link, history)
 
 
 def was_changed_again(change: LinkChange, history: LinkHistory) -> bool:
@@ -58,13 +58,13 @@ def was_changed_again(change: LinkChange, history: LinkHistory) -> bool:
 
 def values_to_restore(change: LinkChange, link: Link, history: LinkHistory | None) -> dict[str, Any]:
     """Return the values that would undo a change, by field. They may be unsafe or invalid."""
-    different = _different_values(change, link)
+    different = _different_values(change, link, history)
     return {name: value for name, value in different.items() if _is_in_effect(change, name, link, history)}
 
 
-def _different_values(change: LinkChange, link: Link) -> dict[str, Any]:
+def _different_values(change: LinkChange, link: Link, history: LinkHistory | None) -> dict[str, Any]:
     """Return the values from before a change that differ from the current ones."""
-    old = {name: _old_value(change, name, link) for name in _FIELDS.intersection(change.fields)}
+    old = {name: _old_value(change, name, link, history) for name in _FIELDS.intersection(change.fields)}
     return {name: value for name, value in old.items() if value != getattr(link, name)}
 
 
@@ -86,12 +86,23 @@ def find_earlier_urls(link: Link, history: LinkHistory, author: str) -> dict[str
     return {name: url for name, url in urls.items() if url != getattr(link, name)}
 
 
-def _old_value(change: LinkChange, name: str, link: Link) -> Any:
+def _old_value(change: LinkChange, name: str, link: Link, history: LinkHistory | None) -> Any:
     """Return the value of a field without the change. Tags that were added or removed later stay as they are."""
     old, new = change.fields[name]
     if name == "tags":
-        return tuple(sorted(set(link.tags) - (set(new) - set(old)) | (set(old) - set(new))))
+        added = {_follow_renames(tag, change, history) if history else tag for tag in set(new) - set(old)}
+        return tuple(sorted(set(link.tags) - added | (set(old) - set(new))))
     return parse_value(name, old)
+
+
+def _follow_renames(tag: str, change: LinkChange, history: LinkHistory) -> str:
+    """Return the current name of a tag that a change has added, unless it was merged into another tag of the link."""
+    renamed = history.renamed_tags
+    later = (each.replaced_tag for each in reversed(history.changes) if each.version > change.version)
+    for old, new in filter(None, later):
+        if old == tag and renamed.get(old, old) == renamed.get(new, new):
+            tag = new
+    return tag
 
 
 def _is_in_effect(change: LinkChange, name: str, link: Link, history: LinkHistory | None) -> bool:

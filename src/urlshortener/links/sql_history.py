@@ -1,6 +1,6 @@
 """SQL statements that store and read the history of links."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
 from operator import attrgetter
@@ -22,6 +22,7 @@ from urlshortener.links.history import (
 )
 from urlshortener.links.link import PURGED_TARGET, Link
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE
+from urlshortener.links.sql_tags import read_new_names
 
 _HISTORY_COLUMNS = links.c.created_at, links.c.created_by, *link_changes.c
 _IS_NOT_PURGED = links.c.target != PURGED_TARGET
@@ -55,7 +56,10 @@ async def read_history(
 ) -> LinkHistory | None:
     """Return the newest changes of a link, or None if the space never had this link, or it was purged."""
     rows = (await connection.execute(_history_statement(code, limit + 1, before, space))).all()
-    return _history_of(rows, limit) if rows else None
+    if not rows:
+        return None
+    history = _history_of(rows, limit)
+    return replace(history, renamed_tags=await read_new_names(connection, space, _replaced_tags([history])))
 
 
 async def read_histories(
@@ -72,7 +76,13 @@ async def read_histories(
         .order_by(links.c.code, link_changes.c.version.desc())
     )
     by_link = groupby(await connection.execute(statement), lambda row: row.link)
-    return {code: _history_of(list(rows), limit) for code, rows in by_link}
+    histories = {code: _history_of(list(rows), limit) for code, rows in by_link}
+    renamed = await read_new_names(connection, space, _replaced_tags(histories.values()))
+    return {code: replace(history, renamed_tags=renamed) for code, history in histories.items()}
+
+
+def _replaced_tags(histories: Iterable[LinkHistory]) -> set[str]:
+    return {tags[0] for history in histories for change in history.changes if (tags := change.replaced_tag)}
 
 
 async def read_activity(

@@ -60,7 +60,8 @@ class ActivityPage:
         """
         before = parse_change_cursor(request.query_params.get("before", ""))
         name, page = await self._find(request, principal, before)
-        single_codes = {row.entries[0].code for row in page.link_rows if not row.action}
+        examples = [(row, entry) for row in page.link_rows for entry in row.examples]
+        with_history = {entry.code for row, entry in examples if not row.action or "tags" in entry.change.fields}
         return await render(
             "activity.html",
             name=name,
@@ -69,10 +70,8 @@ class ActivityPage:
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
             page=page,
-            links=await self._links.get_many(
-                principal, {entry.code for row in page.link_rows for entry in row.examples}
-            ),
-            histories=await self._links.histories(principal, single_codes, _SEARCHED_CHANGES),
+            links=await self._links.get_many(principal, {entry.code for _, entry in examples}),
+            histories=await self._links.histories(principal, with_history, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
             is_revoked="revoked" in request.query_params,

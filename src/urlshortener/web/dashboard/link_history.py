@@ -23,7 +23,7 @@ class UndoState(Enum):
 def undo_state(change: LinkChange, link: Link, history: LinkHistory, now: datetime) -> UndoState:
     """Return the state of a change in `history`. An old URL may be harmful, so it always needs a review."""
     is_edit = "deleted_at" not in change.fields
-    if is_edit and is_undone(change, link):
+    if is_edit and is_undone(change, link, history):
         return UndoState.UNDONE
     is_outdated = is_edit and was_changed_again(change, history)
     if is_edit and not is_outdated and not plan_reversal(change, link, None, now).manual_fields:

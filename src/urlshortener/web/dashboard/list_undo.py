@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from starlette.requests import Request
 
@@ -120,29 +120,13 @@ async def _undo_own_change(
     # `from_url` cannot detect every forged URL, for example over HTTP. So the change must match the message.
     if change is None or change.changed_by != principal.name or not _is_result_of(change, undo.action):
         return False
-    if undo.action == "add_tag":
-        change = await _follow_tag_renames(links, principal, change, history)
-    if is_undone(change, link):
+    if is_undone(change, link, history):
         return True
     if was_changed_again(change, history):
         return False
     values = values_to_restore(change, link, history)
     await links.update(principal, link.code, Change(**values), own_hosts, version=link.version)
     return True
-
-
-async def _follow_tag_renames(
-    links: LinkService, principal: Principal, change: LinkChange, history: LinkHistory
-) -> LinkChange:
-    """Replace the added tags in a change with their new names, unless the link got such a name in another way."""
-    old, new = change.fields["tags"]
-    later = (each.fields["tags"] for each in history.changes if each.version > change.version and "tags" in each.fields)
-    replacements = {tag: {*after} - {*before} for before, after in later for tag in {*before} - {*after}}
-    tags = set(new)
-    for tag in tags.difference(old) & replacements.keys():
-        if (name := await links.find_new_tag_name(principal, tag)) and name in replacements[tag]:
-            tags = tags - {tag} | {name}
-    return replace(change, fields={"tags": (old, tags)})
 
 
 def _is_result_of(change: LinkChange, action: str) -> bool:
