@@ -289,8 +289,8 @@ async def test_each_key_leads_to_its_activity(
     principal = await ApiKeys(sessions._database, clock).find(secret)
     assert principal is not None
     await links.service.delete(principal, "cat")
-    assert "News & more deleted cat" in text_of(await browser.get(follow(keys, "Activity")))
-    assert "News & more deleted cat" in text_of(await browser.get("/ui/activity", params={"name": "News & more"}))
+    assert "“News & more” deleted cat" in text_of(await browser.get(follow(keys, "Activity")))
+    assert "“News & more” deleted cat" in text_of(await browser.get("/ui/activity", params={"name": "News & more"}))
 
 
 @pytest.mark.parametrize(
@@ -340,7 +340,8 @@ async def test_restoring_a_target_leads_back_to_the_activity(browser: httpx.Asyn
     form = await settings_form(browser, "cat", **httpx.URL(url).params)
     saved = await browser.post(html.unescape(action), data=form, follow_redirects=True)
     assert "Saved." in text_of(saved)
-    assert re.findall(r'href="(\S+)"[^>]*>Back to (\w+)', saved.text) == [(f"/ui/activity?name={name}", "Activity")]
+    on_escape = re.findall(r'href="(\S+)"[^>]*"Escape">Back to (\w+)', saved.text)
+    assert on_escape == [(f"/ui/activity?name={name}", "Activity")]
 
 
 async def test_a_change_of_the_target_and_other_fields_is_undone_in_one_form(

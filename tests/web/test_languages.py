@@ -79,7 +79,7 @@ def test_translations_and_their_values_are_escaped(source: str, monkeypatch: pyt
         ("ana@example.org", "ana@example.org"),
         ("key News", "Schlüssel News"),
         ("undo by admin", "admin (Rücknahme)"),
-        ("undo by key undo by 100%", "Schlüssel undo by 100% (Rücknahme)"),
+        ("undo by key undo by 100%", "Schlüssel „undo by 100%“ (Rücknahme)"),
     ],
 )
 def test_the_prefixes_of_authors_are_translated(stored: str, shown: str) -> None:

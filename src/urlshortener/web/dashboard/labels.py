@@ -29,7 +29,7 @@ ROLE_NAMES: Mapping[str, Message] = {
     Role.ADMIN: Message("Admin"),
 }
 ROLE_DESCRIPTIONS = {
-    Role.EDITOR: Message("Editor: manage links"),
+    Role.EDITOR: Message("Editor: manage all links"),
     Role.VIEWER: Message("Viewer: read only"),
     Role.ADMIN: Message("Admin: also manage people and keys"),
 }
@@ -72,8 +72,9 @@ def author_name(name: str) -> str:
         # Translators: the name of a person whose changes were made by "Undo several actions"
         return translate(Message("%(name)s (undo)", name=author_name(name.removeprefix(UNDO_NAME_PREFIX))))
     if name.startswith(KEY_NAME_PREFIX):
+        key = name.removeprefix(KEY_NAME_PREFIX)
         # Translators: an API key, as the subject of a sentence such as "key Newsletter created the link"
-        return translate(Message("key %(name)s", name=name.removeprefix(KEY_NAME_PREFIX)))
+        return translate(Message("key “%(name)s”", name=key) if " " in key else Message("key %(name)s", name=key))
     return name
 
 
