@@ -164,6 +164,20 @@ async def test_many_links_lead_elsewhere_after_their_end(browser: httpx.AsyncCli
     assert "leads to this URL shortener itself" in text_of(own)
 
 
+@pytest.mark.parametrize("action", ["set_end", "set_expired_url"])
+async def test_either_button_saves_both_expiry_fields(browser: httpx.AsyncClient, links: Links, action: str) -> None:
+    for code in ("ant", "bee"):
+        await shorten(browser, "https://example.com/", code=code, tags=code)
+    fields = {"action": action, "end": "2030-01-01", "zone": "UTC", "expired_url": "a.example"}
+    await change(browser, **fields, code="ant")
+    confirmation = await change(browser, "/ui/change?tag=bee", **fields, all="yes")
+    assert "Set the expiry date of 1 link to Jan 1, 2030, and redirect to a.example" in text_of(confirmation)
+    await change(browser, "/ui/change?tag=bee", **hidden_fields(confirmation))
+    for code in ("ant", "bee"):
+        link = await links.resolver.find(code)
+        assert link and link.expires_at and (link.expires_at.year, link.expired_url) == (2030, "https://a.example/")
+
+
 async def test_the_export_has_the_same_clicks_as_the_list(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
 ) -> None:

@@ -53,6 +53,7 @@ async def read(links: Links) -> list[Link]:
         ({"action": "set_end", "end": "2030-01-01"}, "/cat, /dog"),
         ({"action": "remove_end"}, "/cat"),
         ({"action": "set_expired_url", "expired_url": NEW}, "/cat, /dog"),
+        ({"action": "set_end", "end": "2030-01-01", "expired_url": "https://a.example"}, "/cat, /dog"),
         ({"action": "remove_expired_url"}, "/cat"),
         ({"action": "disable"}, "/cat, /dog"),
     ],

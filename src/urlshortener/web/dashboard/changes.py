@@ -33,6 +33,7 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
+_EXPIRY_ACTIONS = {"set_end", "set_expired_url", "set_expiry"}
 _FIELDS_OF_A_STEP = (
     "action",
     "tag",
@@ -65,6 +66,10 @@ _ACTIONS = {
     "set_expired_url": (
         Message("Redirect %(links)s to %(expired_url)s after expiry"),
         Message("Changed “Target after expiry” for %(links)s."),
+    ),
+    "set_expiry": (
+        Message("Set the expiry date of %(links)s to %(end)s, and redirect to %(expired_url)s after it"),
+        Message("Changed the expiry date and “Target after expiry” for %(links)s."),
     ),
     "remove_expired_url": (
         Message("Clear “Target after expiry” for %(links)s"),
@@ -175,6 +180,8 @@ class ChangePages:
             form = {**form, "tag": normalise_tag(form.get("tag", ""))}
             if form["tag"] == normalise_tag(view.tag):
                 return redirect(_back_url(view, form))
+        if form.get("action") in _EXPIRY_ACTIONS and form.get("end") and form.get("expired_url"):
+            form = {**form, "action": "set_expiry"}  # either button saves both fields, so that neither is lost
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":
@@ -280,12 +287,8 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
         raise InvalidBody(Message("Type a tag first."), "tag")
     if action == "set_target":
         return read_target_change(form)
-    if action == "set_end":
-        return BulkChange(expires_at=read_end(form.get("end", ""), parse_zone(form.get("zone", "UTC"))))
-    if action == "set_expired_url":
-        if not form.get("expired_url"):
-            raise InvalidBody(Message("Enter a URL first."), "expired_url")
-        return BulkChange(expired_url=with_scheme(form["expired_url"]))
+    if action in _EXPIRY_ACTIONS:
+        return _read_expiry(form)
     changes = {
         "add_tag": BulkChange(add_tags=tags),
         # An existing tag may contain a Japanese comma, and its parts may be other tags.
@@ -302,6 +305,18 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
     if action not in changes:
         raise InvalidBody(Message("Press the button for the change that you want."))
     return changes[action]
+
+
+def _read_expiry(form: Mapping[str, str]) -> BulkChange:
+    """Return a change that sets the expiry date, the target after expiry, or both. Raises InvalidBody."""
+    values: dict[str, Any] = {}
+    if form["action"] != "set_expired_url":
+        values["expires_at"] = read_end(form.get("end", ""), parse_zone(form.get("zone", "UTC")))
+    if form["action"] != "set_end":
+        if not form.get("expired_url"):
+            raise InvalidBody(Message("Enter a URL first."), "expired_url")
+        values["expired_url"] = with_scheme(form["expired_url"])
+    return BulkChange(**values)
 
 
 def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:

@@ -18,17 +18,18 @@ from urlshortener.web.dashboard.list_view import LINKS_ON_A_PAGE
 _SEARCHED_CHANGES = 30  # of each link
 _ITEM = re.compile("([0-9]{1,9}),(.+)")
 
-# The actions that are undone from the history, and the field that each of them changes.
+# The actions that are undone from the history, and the fields that each of them can change.
 _CHANGED_FIELDS = {
-    "add_tag": "tags",
-    "remove_tag": "tags",
-    "set_target": "target",
-    "set_end": "expires_at",
-    "remove_end": "expires_at",
-    "set_expired_url": "expired_url",
-    "remove_expired_url": "expired_url",
-    "enable": "enabled",
-    "disable": "enabled",
+    "add_tag": {"tags"},
+    "remove_tag": {"tags"},
+    "set_target": {"target"},
+    "set_end": {"expires_at"},
+    "remove_end": {"expires_at"},
+    "set_expired_url": {"expired_url"},
+    "remove_expired_url": {"expired_url"},
+    "set_expiry": {"expires_at", "expired_url"},
+    "enable": {"enabled"},
+    "disable": {"enabled"},
 }
 _CLEARING_ACTIONS = {"disable", "remove_end", "remove_expired_url"}
 
@@ -130,10 +131,10 @@ async def _undo_own_change(
 
 
 def _is_result_of(change: LinkChange, action: str) -> bool:
-    name = _CHANGED_FIELDS[action]
-    if list(change.fields) != [name]:
+    if not change.fields.keys() <= _CHANGED_FIELDS[action]:
         return False
-    old, new = change.fields[name]
-    if name == "tags":
+    if "tags" in change.fields:
+        old, new = change.fields["tags"]
         return {*old} < {*new} if action == "add_tag" else {*old} > {*new}
-    return not new if action in _CLEARING_ACTIONS else bool(new)
+    values = [new for _, new in change.fields.values()]
+    return not any(values) if action in _CLEARING_ACTIONS else all(values)
