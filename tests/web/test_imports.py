@@ -181,7 +181,7 @@ async def test_a_row_with_only_utm_parameters_has_an_error(browser: httpx.AsyncC
 async def test_utm_parameters_are_kept_in_rows_that_are_corrected_later(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,utm_source\nexample.com/a,mail\nno address,poster")
     rest = await send(browser, _Form(page.text).fields, valid="yes")
-    [link] = await create(browser, corrected(rest, "no address", "example.com/b"))
+    _, link = await create(browser, corrected(rest, "no address", "example.com/b"))
     assert link["url"] == "https://example.com/b?utm_source=poster"
 
 
@@ -194,7 +194,7 @@ async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: htt
     assert codes_in(await browser.get(created)) == ["cat"]
     assert ("code", "cat") not in _Form(rest.text).fields
     others = await send(browser, corrected(rest, "no address", "https://example.com/"))
-    assert codes_in(await browser.get(others.headers["Location"])) == ["dog"]
+    assert codes_in(await browser.get(others.headers["Location"])) == ["cat", "dog"]
 
 
 async def test_people_choose_how_unknown_columns_are_used(browser: httpx.AsyncClient) -> None:

@@ -197,9 +197,9 @@ class ImportPages:
             return await _progress_page(rest, _Import(state.id, done, len(failed)), only_valid=only_valid)
         if not failed:
             return redirect(f"{IMPORT}/{state}")
-        rest = await asyncio.to_thread(table.only, failed)  # these rows become a new table
-        errors = await self._check(request, principal, rest)
-        return await _table_page(rest, _Import(), errors, created=state if len(failed) < done else None)
+        rest = await asyncio.to_thread(table.only, failed)
+        state = _Import(state.id, done) if len(failed) < done else _Import()  # the result will list all links
+        return await _table_page(rest, state, await self._check(request, principal, rest))
 
     async def _create_part(
         self, request: Request, principal: Principal, table: LinkTable, state: _Import, *, only_valid: bool
@@ -271,15 +271,10 @@ async def _progress_page(
 
 
 async def _table_page(
-    table: LinkTable,
-    state: _Import,
-    errors: Mapping[int, InvalidRequest],
-    problem: str = "",
-    created: _Import | None = None,
+    table: LinkTable, state: _Import, errors: Mapping[int, InvalidRequest], problem: str = ""
 ) -> Response:
-    """Show the first part of a table. `created` is the import that has created the links of other rows, if any."""
+    """Show the first part of a table."""
     messages = {position: _messages(error, table.columns) for position, error in sorted(errors.items())}
-    created = created or (state if state.done else None)
     return await render(
         "import_table.html",
         table=table.first_part(),
@@ -291,7 +286,7 @@ async def _table_page(
         labels=COLUMNS,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
         problem=problem,
-        created_url=created and f"{IMPORT}/{created}",
+        created_url=f"{IMPORT}/{state}" if state.done else "",
     )
 
 
