@@ -166,6 +166,14 @@ async def test_links_that_were_moved_together_can_be_moved_back(
     assert "Previous target" not in text_of(await change(browser, action="set_target", code=codes))
 
 
+@pytest.mark.usefixtures("campaign")
+async def test_a_shared_target_can_be_edited_instead_of_typed_again(browser: httpx.AsyncClient) -> None:
+    codes = ["mail", "print"]
+    assert f"Current target: {OLD} Edit this URL" in text_of(await change(browser, action="set_target", code=codes))
+    await confirm(browser, await change(browser, action="set_target", new_target=NEW, code=["mail"]), NEW)
+    assert "Current target" not in text_of(await change(browser, action="set_target", code=codes))
+
+
 async def test_the_previous_target_has_the_utm_parameters_that_all_links_shared(
     browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -81,6 +81,7 @@ async def show_target_form(
         is_suggested="suggested_target" in form,
         is_preview_outdated="previewed_target" in form,
         previous_target=await _find_previous_target(service, principal, links) if can_suggest else "",
+        current_target=_common_url([link.target for link in links]) if can_suggest else "",
         errors={"new_target": error_message(error)} if error else {},
         asked_at=now.isoformat(),
         view=view,
@@ -93,12 +94,13 @@ async def show_target_form(
 
 
 async def _find_previous_target(service: LinkService, principal: Principal, links: Sequence[Link]) -> str:
-    """Return the URL that these links had before their last change of target, or an empty string if there is none.
-
-    UTM parameters that differed between the links are left out.
-    """
+    """Return the URL that these links had before their last change of target, or an empty string if there is none."""
     histories = await service.histories(principal, [link.code for link in links], _SEARCHED_CHANGES)
-    targets = list(map(_previous_target, histories.values()))
+    return _common_url(list(map(_previous_target, histories.values())))
+
+
+def _common_url(targets: Sequence[str]) -> str:
+    """Return the URL without the UTM parameters that differ. It is empty if the targets differ in other parts."""
     parameters = list(map(raw_utm_parameters, targets))
     differing = {
         name for one in parameters for name in one if any(one[name] != other.get(name) for other in parameters)
