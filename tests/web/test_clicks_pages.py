@@ -530,6 +530,12 @@ async def test_a_deleted_link_among_the_most_clicked_is_marked_and_not_linked(ca
     assert ("/ui/links/fox" in page.text, "/ui/links/dog" in page.text) == (False, True)
 
 
+async def test_the_page_of_a_tag_leads_to_its_deleted_links(campaign: httpx.AsyncClient) -> None:
+    await campaign.post("/ui/links/cat", data={"delete": "yes"})
+    deleted = await campaign.get(follow(await campaign.get("/ui/tags/spring sale"), "Search deleted links"))
+    assert 'aria-label="Restore cat"' in deleted.text
+
+
 async def test_the_name_of_a_download_contains_a_japanese_tag(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", tags="春")
     response = await browser.get("/ui/tags/春?period=today&csv=clicks")

@@ -6,6 +6,7 @@ from datetime import timedelta
 import httpx
 import pytest
 
+from tests.web import pages
 from tests.web.conftest import Clock, access_event
 from tests.web.pages import figures, shorten, text_of
 from tests.web.qr_reader import read_png, read_svg
@@ -85,6 +86,8 @@ async def test_there_is_no_percentage_if_clicks_began_late_in_the_previous_perio
     await stats.record([access_event("cat", n, clock.at - timedelta(days=days_ago)) for n in range(30)])
     shown = figures(await browser.get("/ui/links/cat?period=7d"))
     assert (shown["Clicks by people"], shown["Previous period"]) == (expected, "30")
+    explained = text_of(await browser.get("/ui/links/cat?period=7d&why=1"))
+    assert ("not shown as a percentage" in explained) == ("%" not in expected)
 
 
 async def test_clicks_that_came_later_in_the_period_before_are_not_compared(
@@ -97,6 +100,27 @@ async def test_clicks_that_came_later_in_the_period_before_are_not_compared(
     assert (today["Clicks by people"], today["Previous period"]) == ("1", "2")
     week = figures(await browser.get("/ui/links/cat?period=week"))
     assert (week["Clicks by people"], week["Previous period"]) == ("1", "1")
+    note = "compared with the same part of the previous period"
+    assert note in text_of(await browser.get("/ui/links/cat?period=today&why=1"))
+    assert note not in text_of(await browser.get("/ui/links/cat?from=2026-11-17&to=2026-11-17&why=1"))
+
+
+async def test_a_view_can_be_shared_with_fixed_dates(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await follow(stats, clock, GERMAN)
+    fixed = pages.follow(await browser.get("/ui/links/cat?period=7d&country=DE"), "Use fixed dates")
+    assert fixed == "/ui/links/cat?from=2026-11-17&to=2026-11-23&country=DE"
+    assert "Use fixed dates" not in (await browser.get(fixed)).text
+
+
+async def test_all_time_leads_to_a_comparison(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await follow(stats, clock, GERMAN)
+    clock.advance(minutes=1)
+    comparison = pages.follow(await browser.get("/ui/links/cat?period=all"), "Compare the last 30 days.*?")
+    assert "Previous period" in figures(await browser.get(comparison))
 
 
 async def test_any_dates_can_be_chosen(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
@@ -130,7 +154,8 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
     assert countries.headers["content-disposition"].endswith("''cat_country_2026-11-23_2026-11-23.csv")
     assert countries.text.splitlines() == ["\ufeffcountry,clicks,name", "DE,2,Germany", "unknown,1,unknown"]
     hours = (await browser.get("/ui/links/cat?period=today&csv=clicks")).text.splitlines()
-    assert (hours[0], hours[11]) == ("\ufeffhour,clicks,period_before", "2026-11-23 10:00,3,0")
+    assert (hours[0], hours[10]) == ("\ufeffhour,clicks,period_before,note", "2026-11-23 09:00,0,0,")
+    assert hours[11].startswith('2026-11-23 10:00,3,0,"Counted up to the current time')
     assert (await browser.get("/ui/links/cat?csv=colour")).status_code == 404
     assert (await browser.get("/ui/links/unknown?csv=clicks")).status_code == 404
 
