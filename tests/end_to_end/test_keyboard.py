@@ -51,6 +51,19 @@ def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
         expect(page.locator("#announcement")).to_have_text("1 link")
 
 
+def test_escape_leads_from_a_link_back_to_its_row(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 2)
+        rows.nth(1).get_by_role("link").first.press("Enter")
+        expect(page.get_by_role("link", name="History")).to_be_visible()
+        page.keyboard.press("?")
+        expect(page.get_by_role("dialog")).to_contain_text("Back to the list")
+        page.keyboard.press("Escape")
+        expect(page.get_by_role("dialog")).to_be_hidden()
+        page.keyboard.press("Escape")
+        expect(rows.nth(1).get_by_role("link").first).to_be_focused()
+
+
 def test_shortcuts_work_again_after_a_tag_is_added(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 2)
@@ -129,7 +142,7 @@ def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("checkbox").check()
         page.get_by_label("Tag", exact=True).fill("not wanted")
-        page.get_by_text("More actions").click()
+        page.get_by_text("Expiry", exact=True).click()
         page.locator("#selected").get_by_label("Valid until").fill("2099-01-01")
         page.locator("#selected").get_by_label("Valid until").press("Enter")
         expect(message_about(page, "Changed the expiry date of")).to_be_visible()

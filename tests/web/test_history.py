@@ -105,7 +105,7 @@ async def test_the_page_of_a_link_describes_its_changes(browser: httpx.AsyncClie
     browser.cookies.set("timezone", "Europe/Berlin")
     page = await browser.get("/ui/links/cat?tab=history")
     assert "<b>" not in page.text
-    assert text_of(page).rpartition("History ")[2].partition(" English")[0] == (
+    assert text_of(page).rpartition("History ")[2].partition(" Keyboard shortcuts")[0] == (
         "Nov 23, 2026, 11:06 ana@example.org changed the forwarding of tracking parameters "
         "from “Pass on if the target has none” to “Never pass on”; turned on forwarding to subpages "
         "Show what else ana@example.org has changed Undo "
