@@ -270,7 +270,7 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
         if "narrow" in look:
             expect(page.get_by_role("button", name="Add tag")).to_be_hidden()
             page.get_by_text("Actions", exact=True).click()
-        page.get_by_text("More actions").click()
+        page.get_by_text("Expiry", exact=True).click()
         page.get_by_label("Shorten a link").fill("h")
         page.get_by_text("Campaign (UTM)").click()
         check_accessibility(page)
@@ -386,7 +386,7 @@ def test_after_editing_a_link_the_list_returns_to_its_row(chromium: Browser, sys
         page.goto(f"{pages_of(system)}/ui?state=active")
         page.get_by_label(f"More actions: {codes[0]}").click()
         page.locator("#row-menu").get_by_role("link", name="Edit").click()
-        page.get_by_role("link", name="Back to the list").click()
+        page.get_by_role("link", name="Back to the list").last.click()
         expect(page).to_have_url(re.compile("state=active"))
         expect(page.locator(f".name > a[href$='/{codes[0]}']")).to_be_focused()
         expect(page.locator(":focus")).to_be_in_viewport()
@@ -405,6 +405,15 @@ def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, 
         page.get_by_text("Filter and sort").click()
         page.get_by_label("Order").select_option("Last click")
         expect(page.locator(".links .last")).to_be_visible()
+
+
+def test_only_wide_windows_show_the_host_before_each_code(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        link = open_list(page, system, 1).first.get_by_role("link").first
+        prefix = "(link) => getComputedStyle(link, '::before').content"
+        assert "127.0.0.1" in link.evaluate(prefix)
+        page.set_viewport_size({"width": 360, "height": 800})
+        assert "127.0.0.1" not in link.evaluate(prefix)
 
 
 def test_many_tags_leave_room_for_the_target(chromium: Browser, system: System) -> None:

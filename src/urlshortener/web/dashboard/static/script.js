@@ -60,6 +60,7 @@ function prepare(root) {
     const isParent = location.pathname.startsWith(link.pathname === "/ui" ? "/ui/links/" : `${link.pathname}/`);
     link.ariaCurrent = link.pathname === location.pathname ? "page" : isParent ? "true" : null;
   }
+  showHost();
   addRowMenus();
   addTagEditLinks();
   prepareTagField();
@@ -68,6 +69,14 @@ function prepare(root) {
   showSelection();
   showShortcuts();
   for (const notice of root.querySelectorAll("[data-assumed-origin]")) notice.hidden = notice.dataset.assumedOrigin === location.origin;
+}
+
+// Wide windows show the host before each code, unless it would leave no room for titles.
+const MAX_HOST_LENGTH = 24;
+
+function showHost() {
+  const host = document.querySelector("#links .icon[data-copy]")?.dataset.copy.split("/")[2];
+  if (host?.length <= MAX_HOST_LENGTH) document.documentElement.style.setProperty("--host", `"${host}"`);
 }
 
 document.addEventListener("click", (event) => {
@@ -952,7 +961,7 @@ document.addEventListener("keydown", (event) => {
     return;
   }
   if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk".includes(event.key)) return;
-  if (!usesShortcuts() || event.target.closest("dialog") || document.querySelector(":popover-open")) return;
+  if (!usesShortcuts() || event.target.closest("dialog[open]") || document.querySelector(":popover-open")) return;
   const isInEmptyUrl = event.target.matches(".shorten #url:placeholder-shown");
   if (event.target.matches(TEXT_FIELD)) {
     if (event.key === "Escape" && document.querySelector("#shortcuts, .settings")) {
