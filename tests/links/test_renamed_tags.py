@@ -94,5 +94,6 @@ async def test_a_rename_applies_only_to_its_space(links: LinkService) -> None:
 async def test_a_history_has_the_current_names_of_its_renamed_tags(links: LinkService) -> None:
     await links.rename_tag(ADMIN, "second", "third")
     await links.create(ADMIN, NewLink(URL, "dog", tags=["second"]), HOSTS)
-    assert (await links.history(ADMIN, "cat", 10)).renamed_tags == {"first": "third"}
-    assert (await links.histories(ADMIN, ["cat", "dog"], 10))["cat"].renamed_tags == {"first": "third"}
+    renamed = {"first": "third", "second": "third"}
+    assert (await links.history(ADMIN, "cat", 10)).renamed_tags == renamed
+    assert (await links.histories(ADMIN, ["cat", "dog"], 10))["cat"].renamed_tags == renamed

@@ -236,10 +236,26 @@ async def test_an_added_tag_can_be_undone_after_it_was_renamed(
     await links.service.update(ANA, "cat", Change(tags=("pets", "sale")), HOSTS)
     for old, new in pairwise(("sale", *names)):
         await links.service.rename_tag(ADMIN, old, new)
+    await links.service.create(ADMIN, NewLink("https://example.com/", "dog", tags=["sale"]), HOSTS)
     assert 'name="undo" value="2"' in (await browser.get(HISTORY)).text
     result = await browser.post(HISTORY, data={"undo": "2"}, follow_redirects=True)
     assert "The change has been undone." in text_of(result)
     assert (await links.service.get(ADMIN, "cat")).tags == ("pets",)
+
+
+@pytest.mark.parametrize(
+    "renames",
+    [[("sale", "pets")], [("pets", "sale")], [("sale", "all"), ("pets", "all")], [("pets", "all"), ("sale", "all")]],
+)
+async def test_undo_keeps_an_earlier_tag_that_was_merged_with_the_added_one(
+    browser: httpx.AsyncClient, links: Links, renames: list[tuple[str, str]]
+) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat", tags=["pets"]), HOSTS)
+    await links.service.update(ANA, "cat", Change(tags=("pets", "sale")), HOSTS)
+    for old, new in renames:
+        await links.service.rename_tag(ADMIN, old, new)
+    assert (await browser.post(HISTORY, data={"undo": "2"})).is_redirect
+    assert (await links.service.get(ADMIN, "cat")).tags == (renames[-1][1],)
 
 
 async def test_a_tag_that_replaced_an_added_tag_on_one_link_is_kept(browser: httpx.AsyncClient, links: Links) -> None:

@@ -21,11 +21,13 @@ class LinkChange:
     """The values of each changed field of Link before and after the change. Times are text (RFC 3339)."""
 
     @property
-    def replaced_tag(self) -> tuple[str, str] | None:
-        """The old and the new tag, if the change only replaced one tag with another, as a rename does."""
+    def replaced_tag(self) -> tuple[str, str | None] | None:
+        """The removed tag and the added one, if the change could be a rename. A merge may add no tag."""
         old, new = map(set, self.fields.get("tags", ((), ())))
-        is_replacement = len(self.fields) == len(old - new) == len(new - old) == 1
-        return (*(old - new), *(new - old)) if is_replacement else None
+        removed, added = old - new, new - old
+        if len(self.fields) == len(removed) == 1 and len(added) <= 1:
+            return removed.pop(), next(iter(added), None)
+        return None
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +39,7 @@ class LinkHistory:
     changes: Sequence[LinkChange]  # newest first
     next: int | None  # the version before which the next page begins, or None on the last page
     renamed_tags: Mapping[str, str] = field(default_factory=dict)
-    """The current names of the tags that these changes have replaced, if they were renamed on all links."""
+    """The new names of the tags that these changes have removed, if those tags were renamed."""
 
     def find(self, version: int) -> LinkChange | None:
         """Return the change that created this version, if it is on this page."""

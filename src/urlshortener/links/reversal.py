@@ -95,13 +95,16 @@ def _old_value(change: LinkChange, name: str, link: Link, history: LinkHistory |
     return parse_value(name, old)
 
 
-def _follow_renames(tag: str, change: LinkChange, history: LinkHistory) -> str:
-    """Return the current name of a tag that a change has added, unless it was merged into another tag of the link."""
+def _follow_renames(tag: str, change: LinkChange, history: LinkHistory) -> str | None:
+    """Return the current name of an added tag, or None if it was merged with another tag of the link."""
     renamed = history.renamed_tags
     later = (each.replaced_tag for each in reversed(history.changes) if each.version > change.version)
     for old, new in filter(None, later):
-        if old == tag and renamed.get(old, old) == renamed.get(new, new):
+        current = renamed.get(tag, tag)
+        if old == tag and new and renamed.get(new, new) == current:
             tag = new
+        elif not new and renamed.get(old) == current:
+            return None
     return tag
 
 

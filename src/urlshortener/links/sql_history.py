@@ -22,7 +22,7 @@ from urlshortener.links.history import (
 )
 from urlshortener.links.link import PURGED_TARGET, Link
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE
-from urlshortener.links.sql_tags import read_new_names
+from urlshortener.links.sql_tags import read_renames
 
 _HISTORY_COLUMNS = links.c.created_at, links.c.created_by, *link_changes.c
 _IS_NOT_PURGED = links.c.target != PURGED_TARGET
@@ -59,7 +59,7 @@ async def read_history(
     if not rows:
         return None
     history = _history_of(rows, limit)
-    return replace(history, renamed_tags=await read_new_names(connection, space, _replaced_tags([history])))
+    return replace(history, renamed_tags=await read_renames(connection, space, _replaced_tags([history])))
 
 
 async def read_histories(
@@ -77,7 +77,7 @@ async def read_histories(
     )
     by_link = groupby(await connection.execute(statement), lambda row: row.link)
     histories = {code: _history_of(list(rows), limit) for code, rows in by_link}
-    renamed = await read_new_names(connection, space, _replaced_tags(histories.values()))
+    renamed = await read_renames(connection, space, _replaced_tags(histories.values()))
     return {code: replace(history, renamed_tags=renamed) for code, history in histories.items()}
 
 

@@ -39,7 +39,7 @@ from urlshortener.links.sql_tags import (
     forget_tag,
     insert_tag,
     read_counts,
-    read_new_names,
+    read_new_name,
     read_sizes,
     read_summaries,
     read_tags,
@@ -416,8 +416,7 @@ class SqlLinkRepository:
         await self._database.write(lambda connection: record_rename(connection, self._database, space, old, new))
 
     async def find_new_tag_name(self, old: str, *, space: str = "") -> str | None:
-        names = await self._database.read(lambda connection: read_new_names(connection, space, [old]))
-        return names.get(old)
+        return await self._database.read(lambda connection: read_new_name(connection, space, old))
 
     async def forget_tag(self, name: str, *, space: str = "") -> None:
         await self._database.write(lambda connection: forget_tag(connection, space, name))

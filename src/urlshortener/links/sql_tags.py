@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from itertools import accumulate
 
-from sqlalchemy import ColumnElement, Select, Text, delete, func, literal, select, update
+from sqlalchemy import Select, Text, delete, func, literal, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.database.base import Database, fetch_all
@@ -93,13 +93,18 @@ async def record_rename(connection: AsyncConnection, database: Database, space: 
     await connection.execute(upsert, database.parameters([row]))
 
 
-async def read_new_names(connection: AsyncConnection, space: str, tags: Collection[str]) -> Mapping[str, str]:
-    """Map those tags that have been renamed to their current names, like `LinkRepository.find_new_tag_name`."""
+async def read_new_name(connection: AsyncConnection, space: str, old: str) -> str | None:
+    """Implements `LinkRepository.find_new_tag_name`."""
+    statement = select(renamed_tags.c.new_name).filter_by(space=space, old_name=old)
+    name: str | None = await connection.scalar(statement.where(_any_link(space, old).scalar_subquery().is_(None)))
+    return name
+
+
+async def read_renames(connection: AsyncConnection, space: str, tags: Collection[str]) -> Mapping[str, str]:
+    """Return the new name of each renamed tag, even if a link has the old name again."""
     if not tags:
         return {}
-    old, new = renamed_tags.c.old_name, renamed_tags.c.new_name
-    is_unused = _any_link(space, old).scalar_subquery().is_(None)
-    statement = select(old, new).where(renamed_tags.c.space == space, old.in_(tags), is_unused)
+    statement = select(renamed_tags).filter_by(space=space).where(renamed_tags.c.old_name.in_(tags))
     return {row.old_name: row.new_name for row in await connection.execute(statement)}
 
 
@@ -114,7 +119,7 @@ async def _forget_rename(connection: AsyncConnection, space: str, old: str) -> N
     await connection.execute(delete(renamed_tags).filter_by(space=space, old_name=old))
 
 
-def _any_link(space: str, tag: str | ColumnElement[str]) -> Select[str]:
+def _any_link(space: str, tag: str) -> Select[str]:
     """Select the code of one link with a tag. The order keeps PostgreSQL from scanning the table."""
     return select(link_tags.c.code).filter_by(space=space, tag=tag).order_by(link_tags.c.clicks).limit(1)
 
