@@ -197,6 +197,12 @@ async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: htt
     assert codes_in(await browser.get(others.headers["Location"])) == ["cat", "dog"]
 
 
+async def test_an_emptied_row_is_not_reported_as_a_created_link(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url\nexample.com/a\nno address")
+    rest = await send(browser, corrected(page, "example.com/a", ""), valid="yes")
+    assert "1 link cannot be created yet" in text_of(rest) and "were created" not in text_of(rest)
+
+
 async def test_people_choose_how_unknown_columns_are_used(browser: httpx.AsyncClient) -> None:
     table = "Website,Budget,Titel,Campaign\nhttps://example.com/,100,Sale,Spring"
     page = await check(browser, table)

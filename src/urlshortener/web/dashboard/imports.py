@@ -198,7 +198,9 @@ class ImportPages:
         if not failed:
             return redirect(f"{IMPORT}/{state}")
         rest = await asyncio.to_thread(table.only, failed)
-        state = _Import(state.id, done) if len(failed) < done else _Import()  # the result will list all links
+        # Keep the id, so that the result also lists the links that were created so far.
+        has_links = await self._links.find_created(principal, state.table_prefix, 1)
+        state = _Import(state.id, done) if has_links else _Import()
         return await _table_page(rest, state, await self._check(request, principal, rest))
 
     async def _create_part(
