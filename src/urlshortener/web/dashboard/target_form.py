@@ -81,7 +81,7 @@ async def show_target_form(
         is_suggested="suggested_target" in form,
         is_preview_outdated="previewed_target" in form,
         previous_target=await _find_previous_target(service, principal, links) if can_suggest else "",
-        current_target=_common_url([link.target for link in links]) if can_suggest else "",
+        current_target=_common_url([_without_utm(link.target) for link in links]) if can_suggest else "",
         errors={"new_target": error_message(error)} if error else {},
         asked_at=now.isoformat(),
         view=view,
@@ -107,6 +107,11 @@ def _common_url(targets: Sequence[str]) -> str:
     }
     urls = {replace_parameters(target, differing, ()) for target in targets}
     return urls.pop() if len(urls) == 1 else ""
+
+
+def _without_utm(target: str) -> str:
+    """Remove the UTM parameters. Each link keeps its own, in their order."""
+    return replace_parameters(target, set(raw_utm_parameters(target)), ())
 
 
 def _previous_target(history: LinkHistory) -> str:
