@@ -204,6 +204,22 @@ def test_the_link_to_a_view_can_be_copied(chromium: Browser, system: System) -> 
         page.get_by_role("button", name="Copy the link to this view").click()
         expect(page.get_by_role("button", name="Copied")).to_be_visible()
         assert page.evaluate("navigator.clipboard.readText()") == page.url
+        dates = page.locator(".period").inner_text()
+        fixed = page.locator("[data-path]")
+        fixed.click()
+        expect(fixed).to_have_text("Copied")
+        page.goto(page.evaluate("navigator.clipboard.readText()"))
+        assert "from=" in page.url and page.locator(".period").inner_text() == dates
+
+
+def test_the_list_of_tags_shows_the_first_clicks_of_a_tag_at_once(chromium: Browser, system: System) -> None:
+    code = create_link(system, tags=["just launched"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        click(system, code)
+        open_clicks(page, system, f"/ui/links/{code}", 1)
+        page.goto(f"{pages_of(system)}/ui/tags?start=just")
+        expect(page.get_by_role("row").filter(has_text="just launched").locator("data")).to_have_text("1")
 
 
 def test_a_person_follows_a_campaign_without_javascript(chromium: Browser, system: System) -> None:

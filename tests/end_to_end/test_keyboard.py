@@ -51,17 +51,28 @@ def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
         expect(page.locator("#announcement")).to_have_text("1 link")
 
 
-def test_escape_leads_from_a_link_back_to_its_row(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
+@pytest.mark.parametrize("width", [360, 1280])
+def test_escape_leads_from_a_link_back_to_its_row(chromium: Browser, system: System, width: int) -> None:
+    with new_page(chromium, viewport={"width": width, "height": 800}) as page:
         rows = open_list(page, system, 2)
         rows.nth(1).get_by_role("link").first.press("Enter")
         expect(page.get_by_role("link", name="History")).to_be_visible()
         page.keyboard.press("?")
-        expect(page.get_by_role("dialog")).to_contain_text("Back to the list")
+        expect(page.get_by_role("dialog")).to_contain_text("Go back")
         page.keyboard.press("Escape")
         expect(page.get_by_role("dialog")).to_be_hidden()
         page.keyboard.press("Escape")
         expect(rows.nth(1).get_by_role("link").first).to_be_focused()
+
+
+def test_editing_begins_at_the_end_of_the_target(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link").first.press("e")
+        target = page.get_by_label("Target URL")
+        expect(target).to_be_focused()
+        url = target.input_value()
+        page.keyboard.type("/more")
+        expect(target).to_have_value(f"{url}/more")
 
 
 def test_shortcuts_work_again_after_a_tag_is_added(chromium: Browser, system: System) -> None:

@@ -154,7 +154,6 @@ async def test_the_list_of_tags_loads_the_clicks_of_a_period(
 ) -> None:
     await stats.record([access_event("cat", 500 + n, clock.at - timedelta(days=10)) for n in range(36)])
     tags = await campaign.get("/ui/tags")
-    assert "hx-get" not in tags.text
     urls = re.findall('hx-get="([^"]+)"', (await campaign.get(follow(tags, "7 days"))).text)
     pets, sale = [(await campaign.get(html.unescape(url), headers=REFRESH)).text for url in urls]
     assert ">14</data>" in pets and ">previously 4<" in pets  # too few earlier clicks for a percentage
@@ -636,6 +635,16 @@ async def test_the_order_of_the_tags_is_in_the_url(campaign: httpx.AsyncClient, 
     assert "sort=clicks" in follow(by_clicks, "7 days")
     by_name = await campaign.get(follow(by_clicks, "Tag"))
     assert re.findall('<th scope="row"><a [^>]*>([^<]+)', by_name.text) == ["pets", "spring sale"]
+
+
+async def test_the_list_of_tags_loads_a_total_only_if_the_stored_one_is_zero(
+    campaign: httpx.AsyncClient, tmp_path: Path, clock: Clock
+) -> None:
+    database = SqliteDatabase(tmp_path / "links.db", is_shared=True)
+    await LinkClicks(database).save([LinkStats("cat", 5, 0, 5, clock.at)])
+    await database.close()
+    [pets] = re.findall('hx-get="([^"]+)"', (await campaign.get("/ui/tags")).text)
+    assert ">18</data>" in (await campaign.get(html.unescape(pets), headers=REFRESH)).text
 
 
 async def test_a_tag_without_clicks_lists_its_links(browser: httpx.AsyncClient) -> None:

@@ -87,7 +87,7 @@ async def test_there_is_no_percentage_if_clicks_began_late_in_the_previous_perio
     shown = figures(await browser.get("/ui/links/cat?period=7d"))
     assert (shown["Clicks by people"], shown["Previous period"]) == (expected, "30")
     explained = text_of(await browser.get("/ui/links/cat?period=7d&why=1"))
-    assert ("not shown as a percentage" in explained) == ("%" not in expected)
+    assert ("No percentage is shown" in explained) == ("%" not in expected)
 
 
 async def test_clicks_that_came_later_in_the_period_before_are_not_compared(
@@ -103,16 +103,6 @@ async def test_clicks_that_came_later_in_the_period_before_are_not_compared(
     note = "compared with the same part of the previous period"
     assert note in text_of(await browser.get("/ui/links/cat?period=today&why=1"))
     assert note not in text_of(await browser.get("/ui/links/cat?from=2026-11-17&to=2026-11-17&why=1"))
-
-
-async def test_a_view_can_be_shared_with_fixed_dates(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
-) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    await follow(stats, clock, GERMAN)
-    fixed = pages.follow(await browser.get("/ui/links/cat?period=7d&country=DE"), "Use fixed dates")
-    assert fixed == "/ui/links/cat?from=2026-11-17&to=2026-11-23&country=DE"
-    assert "Use fixed dates" not in (await browser.get(fixed)).text
 
 
 async def test_all_time_leads_to_a_comparison(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
@@ -155,7 +145,7 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
     assert countries.text.splitlines() == ["\ufeffcountry,clicks,name", "DE,2,Germany", "unknown,1,unknown"]
     hours = (await browser.get("/ui/links/cat?period=today&csv=clicks")).text.splitlines()
     assert (hours[0], hours[10]) == ("\ufeffhour,clicks,period_before,note", "2026-11-23 09:00,0,0,")
-    assert hours[11].startswith('2026-11-23 10:00,3,0,"Counted up to the current time')
+    assert hours[11] == "2026-11-23 10:00,3,0,Partial: both periods are counted up to 10:00 UTC."
     assert (await browser.get("/ui/links/cat?csv=colour")).status_code == 404
     assert (await browser.get("/ui/links/unknown?csv=clicks")).status_code == 404
 

@@ -98,7 +98,8 @@ async def test_the_page_names_the_links_that_were_just_clicked(
     assert "Last click14 minutes ago" in page and "/dog14 minutes ago" in page and "/dog1 " in page
     await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0")])
     page = text_of(await browser.get("/ui/live"))
-    assert "including bots /catjust now /dog14 minutes ago Most clicked today LinkClicks today /cat1 /dog1" in page
+    assert "Latest clicks, including bots" in page
+    assert "Last click /catjust now /dog14 minutes ago Most clicked today LinkClicks today /cat1 /dog1" in page
     await browser.post("/ui/links/cat", data={"delete": "yes"})
     assert "/cat" not in text_of(await browser.get("/ui/live"))
 

@@ -68,7 +68,7 @@ _ACTIONS = {
         Message("Changed “Target after expiry” for %(links)s."),
     ),
     "set_expiry": (
-        Message("Set the expiry date of %(links)s to %(end)s, and redirect to %(expired_url)s after it"),
+        Message("Set the expiry date of %(links)s to %(end)s, and redirect to %(expired_url)s after that date"),
         Message("Changed the expiry date and “Target after expiry” for %(links)s."),
     ),
     "remove_expired_url": (

@@ -145,6 +145,8 @@ class GroupPages:
         is_page = not (is_partial(request) or "csv" in request.query_params)
         if is_page and self._is_too_old_for_tags(request):
             view = replace(view, period=list(periods)[-1], dates=None)
+        if view.period == ALL_TIME and "total" in request.query_params:
+            return await render("tag_all_time.html", by_link=await self._clicks.read_all_time_by_link(group), view=view)
         if view.period == ALL_TIME:
             view = replace(view, all_time_start=await self._start_of_all_time(principal, group))
             if view.all_time_start is None:

@@ -73,8 +73,11 @@ def author_name(name: str) -> str:
         return translate(Message("%(name)s (undo)", name=author_name(name.removeprefix(UNDO_NAME_PREFIX))))
     if name.startswith(KEY_NAME_PREFIX):
         key = name.removeprefix(KEY_NAME_PREFIX)
+        if " " in key:
+            # Translators: an API key whose name has several words, as the subject of a sentence
+            return translate(Message("key “%(name)s”", name=key))
         # Translators: an API key, as the subject of a sentence such as "key Newsletter created the link"
-        return translate(Message("key “%(name)s”", name=key) if " " in key else Message("key %(name)s", name=key))
+        return translate(Message("key %(name)s", name=key))
     return name
 
 

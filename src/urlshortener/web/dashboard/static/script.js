@@ -41,7 +41,8 @@ document.addEventListener("htmx:beforeSend", ({ detail: { elt, xhr } }) => {
 });
 
 async function copyFrom(button, pendingCopy) {
-  const text = button.dataset.copy || new URL(document.getElementById("links")?.dataset.view ?? "", location).href;
+  const view = button.dataset.path ?? document.getElementById("links")?.dataset.view ?? "";
+  const text = button.dataset.copy || new URL(view, location).href;
   const isCopied = (pendingCopy && await pendingCopy) || await copy(text);
   if (!isCopied) return complain(texts().copyFailed);
   if (document.getElementById("complaint").textContent === texts().copyFailed) complain("");
@@ -419,6 +420,7 @@ document.addEventListener("htmx:afterSettle", (event) => {
     if (start && document.activeElement === document.body) {
       if (!start.matches("a, button, input, textarea")) start.tabIndex = -1;
       start.focus({ preventScroll: true });
+      if (start.matches("textarea")) start.selectionStart = start.value.length;
     }
     // Screen readers ignore messages that arrive with the page, so insert them again.
     setTimeout(() => messages.forEach((each) => each?.replaceWith(each.cloneNode(true))), SCREEN_READER_DELAY_MS);
@@ -676,7 +678,7 @@ document.addEventListener("change", ({ target }) => target.id === "keep-paramete
 document.addEventListener("htmx:afterSettle", updateTargetPreview);
 
 // All rows share one menu, which keeps the page small. Without scripts, the page of a link has the same actions.
-const codeOf = (row) => row.querySelector("[name=code]").value;
+const codeOf = (row) => row.querySelector(".name > :first-child").textContent;
 
 function addRowMenus() {
   const template = document.getElementById("row-menu-button");
@@ -878,8 +880,8 @@ function showShortcuts() {
   for (const box of document.querySelectorAll("[data-use-shortcuts]")) box.checked = usesShortcuts();
 }
 
-// Shortcuts also reach controls in the collapsed parts of the form for the selected links.
-const isUsable = (control) => (control.closest("#selected") ?? control).checkVisibility();
+// Shortcuts also reach the collapsed parts of the form for the selected links, and the link that narrow windows hide.
+const isUsable = (control) => control.matches(".back > a") || (control.closest("#selected") ?? control).checkVisibility();
 
 function press(key) {
   const selector = `[aria-keyshortcuts="${CSS.escape(key)}"]`;
