@@ -258,6 +258,15 @@ async def test_undo_keeps_an_earlier_tag_that_was_merged_with_the_added_one(
     assert (await links.service.get(ADMIN, "cat")).tags == (renames[-1][1],)
 
 
+async def test_an_added_tag_can_be_undone_after_its_merge_was_undone(browser: httpx.AsyncClient, links: Links) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", "cat", tags=["pets"]), HOSTS)
+    await links.service.update(ANA, "cat", Change(tags=("pets", "sale")), HOSTS)
+    await links.service.rename_tag(ADMIN, "sale", "pets")
+    for version, tags in (("3", ("pets", "sale")), ("2", ("pets",))):
+        await browser.post(HISTORY, data={"undo": version})
+        assert (await links.service.get(ADMIN, "cat")).tags == tags
+
+
 async def test_a_tag_that_replaced_an_added_tag_on_one_link_is_kept(browser: httpx.AsyncClient, links: Links) -> None:
     await links.service.create(ADMIN, NewLink("https://example.com/", "cat"), HOSTS)
     await links.service.update(ANA, "cat", Change(tags=("sale",)), HOSTS)

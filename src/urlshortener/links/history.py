@@ -22,7 +22,7 @@ class LinkChange:
 
     @property
     def replaced_tag(self) -> tuple[str, str | None] | None:
-        """The removed tag and the added one, if the change could be a rename. A merge may add no tag."""
+        """The old and the new tag, if the change could be a rename. There is no new tag if it could be a merge."""
         old, new = map(set, self.fields.get("tags", ((), ())))
         removed, added = old - new, new - old
         if len(self.fields) == len(removed) == 1 and len(added) <= 1:

@@ -90,12 +90,12 @@ def _old_value(change: LinkChange, name: str, link: Link, history: LinkHistory |
     """Return the value of a field without the change. Tags that were added or removed later stay as they are."""
     old, new = change.fields[name]
     if name == "tags":
-        added = {_follow_renames(tag, change, history) if history else tag for tag in set(new) - set(old)}
+        added = {_follow_renames(tag, change, link, history) if history else tag for tag in set(new) - set(old)}
         return tuple(sorted(set(link.tags) - added | (set(old) - set(new))))
     return parse_value(name, old)
 
 
-def _follow_renames(tag: str, change: LinkChange, history: LinkHistory) -> str | None:
+def _follow_renames(tag: str, change: LinkChange, link: Link, history: LinkHistory) -> str | None:
     """Return the current name of an added tag, or None if it was merged with another tag of the link."""
     renamed = history.renamed_tags
     later = (each.replaced_tag for each in reversed(history.changes) if each.version > change.version)
@@ -103,7 +103,7 @@ def _follow_renames(tag: str, change: LinkChange, history: LinkHistory) -> str |
         current = renamed.get(tag, tag)
         if old == tag and new and renamed.get(new, new) == current:
             tag = new
-        elif not new and renamed.get(old) == current:
+        elif not new and renamed.get(old) == current and old not in link.tags:
             return None
     return tag
 
