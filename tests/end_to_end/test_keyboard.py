@@ -73,6 +73,15 @@ def test_editing_begins_at_the_end_of_the_target(chromium: Browser, system: Syst
         url = target.input_value()
         page.keyboard.type("/more")
         expect(target).to_have_value(f"{url}/more")
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_text("Saved.")).to_be_visible()
+        page.goto(f"{pages_of(system)}/ui")
+        page.get_by_label("More actions:").first.click()
+        page.locator("#row-menu").get_by_role("link", name="Edit").click()  # loads the page without htmx
+        page.wait_for_url("**#url")
+        expect(target).to_be_focused()
+        page.keyboard.type("/end")
+        expect(target).to_have_value(f"{url}/more/end")
 
 
 def test_shortcuts_work_again_after_a_tag_is_added(chromium: Browser, system: System) -> None:

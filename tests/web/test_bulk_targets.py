@@ -169,7 +169,9 @@ async def test_links_that_were_moved_together_can_be_moved_back(
 @pytest.mark.usefixtures("campaign")
 async def test_a_shared_target_can_be_edited_instead_of_typed_again(browser: httpx.AsyncClient) -> None:
     codes = ["mail", "print"]
-    assert f"Current target: {OLD} Edit this URL" in text_of(await change(browser, action="set_target", code=codes))
+    assert f"without UTM parameters: {OLD} Edit this URL" in text_of(
+        await change(browser, action="set_target", code=codes)
+    )
     await confirm(browser, await change(browser, action="set_target", new_target=NEW, code=["mail"]), NEW)
     assert "Current target" not in text_of(await change(browser, action="set_target", code=codes))
 

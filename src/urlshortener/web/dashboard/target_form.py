@@ -110,7 +110,6 @@ def _common_url(targets: Sequence[str]) -> str:
 
 
 def _without_utm(target: str) -> str:
-    """Remove the UTM parameters. Each link keeps its own, in their order."""
     return replace_parameters(target, set(raw_utm_parameters(target)), ())
 
 

@@ -100,7 +100,7 @@ function sortTags() {
 }
 
 document.addEventListener("htmx:afterRequest", ({ target, detail }) => {
-  if (target.matches(".tags td") && !detail.successful) target.textContent = "–";
+  if (target.matches(".tags td[colspan]") && !detail.successful) target.textContent = "–";
   sortTags();
 });
 
@@ -400,6 +400,12 @@ selectOldText();
 const SCREEN_READER_DELAY_MS = 250; // time for a screen reader to notice a new page
 const currentPeriod = () => [...document.querySelectorAll(".periods > [aria-current]")].find((each) => each.checkVisibility());
 
+function moveCaretToEnd(field) {
+  if (field?.matches("textarea")) field.selectionStart = field.value.length;
+}
+
+document.addEventListener("DOMContentLoaded", () => moveCaretToEnd(document.getElementById(location.hash.slice(1))));
+
 document.addEventListener("htmx:afterSettle", (event) => {
   if (!event.detail.boosted || fieldInUse) return; // outside the field, the next keys would be shortcuts
   const saved = document.getElementById("saved");
@@ -420,7 +426,7 @@ document.addEventListener("htmx:afterSettle", (event) => {
     if (start && document.activeElement === document.body) {
       if (!start.matches("a, button, input, textarea")) start.tabIndex = -1;
       start.focus({ preventScroll: true });
-      if (start.matches("textarea")) start.selectionStart = start.value.length;
+      moveCaretToEnd(start);
     }
     // Screen readers ignore messages that arrive with the page, so insert them again.
     setTimeout(() => messages.forEach((each) => each?.replaceWith(each.cloneNode(true))), SCREEN_READER_DELAY_MS);
@@ -880,8 +886,9 @@ function showShortcuts() {
   for (const box of document.querySelectorAll("[data-use-shortcuts]")) box.checked = usesShortcuts();
 }
 
-// Shortcuts also reach the collapsed parts of the form for the selected links, and the link that narrow windows hide.
-const isUsable = (control) => control.matches(".back > a") || (control.closest("#selected") ?? control).checkVisibility();
+// Shortcuts also reach the collapsed parts of the form for the selected links, and "Back" and "Edit" in narrow windows.
+const isUsable = (control) =>
+  control.matches(".back > a, .link-header a") || (control.closest("#selected") ?? control).checkVisibility();
 
 function press(key) {
   const selector = `[aria-keyshortcuts="${CSS.escape(key)}"]`;
