@@ -683,9 +683,10 @@ function updateTargetPreview() {
 document.addEventListener("change", ({ target }) => target.id === "keep-parameters" && updateTargetPreview());
 document.addEventListener("htmx:afterSettle", updateTargetPreview);
 
-// All rows share one menu, which keeps the page small. Without scripts, the page of a link has the same actions.
-const codeOf = (row) => row.querySelector(".name > :first-child").textContent;
+// A browser may translate the visible code, so it is only used for viewers, whose rows have no checkbox.
+const codeOf = (row) => row.querySelector("[name=code]")?.value ?? row.querySelector(".name > *").textContent;
 
+// All rows share one menu, which keeps the page small. Without scripts, the page of a link has the same actions.
 function addRowMenus() {
   const template = document.getElementById("row-menu-button");
   for (const cell of template ? document.querySelectorAll(".row-action:not(:has(.more))") : []) {
