@@ -61,7 +61,8 @@ class ActivityPage:
         before = parse_change_cursor(request.query_params.get("before", ""))
         name, page = await self._find(request, principal, before)
         examples = [(row, entry) for row in page.link_rows for entry in row.examples]
-        with_history = {entry.code for row, entry in examples if not row.action or "tags" in entry.change.fields}
+        # Combined rows need a history only to follow renamed tags.
+        history_codes = {entry.code for row, entry in examples if not row.action or "tags" in entry.change.fields}
         return await render(
             "activity.html",
             name=name,
@@ -71,7 +72,7 @@ class ActivityPage:
             first_account=page_start(request, "accounts"),
             page=page,
             links=await self._links.get_many(principal, {entry.code for _, entry in examples}),
-            histories=await self._links.histories(principal, with_history, _SEARCHED_CHANGES),
+            histories=await self._links.histories(principal, history_codes, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
             is_revoked="revoked" in request.query_params,

@@ -137,7 +137,7 @@ class Clicks:
     def _complete_points(self) -> int:
         if self.has_ended:
             return len(self.graph.buckets)
-        return sum(start <= self.read_at for start, _ in self.graph.buckets[1:])
+        return self.graph.position_at(self.read_at)
 
     @property
     def axis(self) -> Mapping[int, float]:

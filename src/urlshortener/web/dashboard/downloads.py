@@ -75,6 +75,6 @@ def _graph_rows(clicks: Clicks, reader_zone: tzinfo) -> Sequence[dict[str, objec
         if clicks.before and interval == "day":
             rows[position]["compared_with"] = clicks.before.start + position * _DAY
     if previous and not clicks.has_ended:
-        current = sum(start <= clicks.read_at for start, _ in series.buckets[1:])
+        current = series.position_at(clicks.read_at)
         rows[current]["note"] = f"Partial: both periods are counted up to {clicks.read_at.astimezone(zone):%H:%M %Z}."
     return rows

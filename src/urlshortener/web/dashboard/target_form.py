@@ -81,7 +81,7 @@ async def show_target_form(
         is_suggested="suggested_target" in form,
         is_preview_outdated="previewed_target" in form,
         previous_target=await _find_previous_target(service, principal, links) if can_suggest else "",
-        current_target=_common_url([_without_utm(link.target) for link in links]) if can_suggest else "",
+        current_target=_shared_address(links) if can_suggest else "",
         errors={"new_target": error_message(error)} if error else {},
         asked_at=now.isoformat(),
         view=view,
@@ -93,24 +93,25 @@ async def show_target_form(
     return response
 
 
+def _shared_address(links: Sequence[Link]) -> str:
+    """Return the target without UTM parameters if it is the same for all links, or else an empty string."""
+    urls = {replace_parameters(link.target, raw_utm_parameters(link.target), ()) for link in links}
+    return urls.pop() if len(urls) == 1 else ""
+
+
 async def _find_previous_target(service: LinkService, principal: Principal, links: Sequence[Link]) -> str:
-    """Return the URL that these links had before their last change of target, or an empty string if there is none."""
+    """Return the URL that these links had before their last change of target, or an empty string if there is none.
+
+    UTM parameters that differed between the links are left out.
+    """
     histories = await service.histories(principal, [link.code for link in links], _SEARCHED_CHANGES)
-    return _common_url(list(map(_previous_target, histories.values())))
-
-
-def _common_url(targets: Sequence[str]) -> str:
-    """Return the URL without the UTM parameters that differ. It is empty if the targets differ in other parts."""
+    targets = list(map(_previous_target, histories.values()))
     parameters = list(map(raw_utm_parameters, targets))
     differing = {
         name for one in parameters for name in one if any(one[name] != other.get(name) for other in parameters)
     }
     urls = {replace_parameters(target, differing, ()) for target in targets}
     return urls.pop() if len(urls) == 1 else ""
-
-
-def _without_utm(target: str) -> str:
-    return replace_parameters(target, set(raw_utm_parameters(target)), ())
 
 
 def _previous_target(history: LinkHistory) -> str:
