@@ -249,6 +249,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",
         "total of a tag in the list of tags": f"/ui/tags/{_TAG}?period=30d&total=1",
         "activity of somebody who changed 1 link in 4": "/ui/activity?name=ana",
+        "activity of a link": f"/ui/activity?link={traffic.code_of(count)}",
         "what undoing this activity would change": "/ui/activity/undo?name=ana&since=2020-01-01",
         **{
             name: f"/ui/{name}"

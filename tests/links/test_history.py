@@ -168,6 +168,7 @@ async def test_the_activity_has_the_changes_and_creations_in_one_space(store: Sq
     assert await versions(ActivityFilter("ana")) == ["dog3", "cat2", "dog2", "fox1", "dog1"]
     assert await versions(ActivityFilter("ana", later(2))) == ["dog3", "cat2"]
     assert await versions(ActivityFilter("ana", only_latest=True)) == ["dog3", "cat2", "fox1"]
+    assert await versions(ActivityFilter(code="cat")) == ["cat3", "cat2", "cat1"]
     assert await store.activity(ActivityFilter(), 10, space="other") == []
     await store.delete("fox", later(4), by="ben")
     await store.purge("dog", later(4))

@@ -99,6 +99,54 @@ async def test_a_row_is_a_sentence_that_names_the_link_once(
     assert "created_by=" not in page.text  # the key has created no links
 
 
+@pytest.mark.parametrize("typed", ["cat", "/cat", "s.example/cat", "http://s.example/cat?utm_source=x"])
+async def test_a_code_or_short_url_shows_the_changes_to_its_link(
+    browser: httpx.AsyncClient, links: Links, people: People, typed: str
+) -> None:
+    for code in ("cat", "dog"):
+        await shorten(browser, "https://example.com/", code=code)
+    await people.invite(ADMIN, ANA, Role.EDITOR)
+    await links.service.delete(INTRUDER, "cat")
+    page = await browser.get("/ui/activity", params={"name": typed}, follow_redirects=True)
+    text = text_of(page)
+    assert "Changes to /cat" in text and "key ci deleted cat" in text and "admin created cat" in text
+    assert "dog" not in text and ANA not in text
+    restored = text_of(await press(browser, page, "Restore cat"))
+    assert "Changes to /cat Restored /cat." in restored
+
+
+async def test_a_slash_selects_a_link_that_has_the_name_of_a_key(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="news")
+    await links.service.update(replace(INTRUDER, name="key news"), "news", Change(title="News"), NO_HOSTS)
+    for typed, heading in (("news", "Activity of key news"), ("/news", "Changes to /news")):
+        assert heading in text_of(await browser.get("/ui/activity", params={"name": typed}, follow_redirects=True))
+
+
+async def test_the_changes_to_a_link_continue_on_the_next_page(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    for code in ("cat", "dog"):
+        await shorten(browser, "https://example.com/", code=code)
+    for number in range(25):
+        clock.advance(seconds=1)
+        await links.service.update(ADMIN, "cat", Change(title=str(number)), NO_HOSTS)
+    page = await browser.get(follow(await browser.get("/ui/activity?link=cat"), "Earlier changes"))
+    assert "created cat" in text_of(page) and "dog" not in text_of(page)
+    assert follow(page, "Latest changes") == "/ui/activity?link=cat"
+
+
+async def test_a_message_says_whether_a_change_was_undone(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await links.service.update(INTRUDER, "cat", Change(title="Spam"), NO_HOSTS)
+    page = await browser.get("/ui/activity?name=ci")
+    for _ in range(2):  # the second time, it is already undone
+        assert "Undid the change to /cat." in text_of(await press(browser, page, "Undo this change to cat"))
+    await links.service.update(INTRUDER, "cat", Change(note="Spam"), NO_HOSTS)
+    page = await browser.get("/ui/activity?name=ci")
+    await links.service.update(ADMIN, "cat", Change(note="Mine"), NO_HOSTS)
+    assert "Could not undo the change to /cat." in text_of(await press(browser, page, "Undo this change to cat"))
+
+
 async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncClient, people: People) -> None:
     await people.invite(ADMIN, ANA, Role.EDITOR)
     await browser.post("/ui/keys", data={"name": "News", "role": "editor"})
@@ -310,7 +358,7 @@ async def test_access_can_be_revoked_from_the_page(
     assert question in text_of(asked)
     assert follow(asked, "Cancel") == page.url.raw_path.decode()
     done = await browser.post(path, data={**hidden_fields(asked), "confirmed": "yes"}, follow_redirects=True)
-    assert re.search(f"Activity of {name} The (key has been revoked|person has been removed)", text_of(done))
+    assert re.search(f"Activity of {name} (The key has been revoked|{name} has been removed)", text_of(done))
 
 
 async def test_an_old_target_is_put_into_the_settings_but_not_saved(browser: httpx.AsyncClient, links: Links) -> None:
@@ -445,7 +493,7 @@ async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
     second = await browser.get(follow(first, "Earlier changes"))
     repaired = await press(browser, second, "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/good"
-    assert repaired.url == second.url
+    assert repaired.url == second.url.copy_merge_params({"done": "undone", "code": "cat"})
 
 
 async def test_editors_can_restore_earlier_targets(browser: httpx.AsyncClient, people: People) -> None:

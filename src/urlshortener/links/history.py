@@ -61,6 +61,7 @@ class ActivityFilter:
     name: str | None = None  # of a principal
     since: datetime | None = None
     only_latest: bool = False  # only the latest entry of each name and link
+    code: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

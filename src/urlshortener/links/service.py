@@ -395,7 +395,7 @@ class LinkService:
     ) -> Sequence[ActivityEntry]:
         """Return who has created and changed links, newest first. Only admins may read them."""
         principal.require(Role.ADMIN)
-        if "\0" in (selection.name or ""):  # PostgreSQL would reject the statement
+        if "\0" in f"{selection.name}{selection.code}":  # PostgreSQL would reject the statement
             return []
         with timeout_as_unavailable():
             async with asyncio.timeout(PAGE_SECONDS):

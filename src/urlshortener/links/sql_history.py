@@ -115,6 +115,8 @@ def _select_entries(
     entry = statement.selected_columns
     if selection.name is not None:
         statement = statement.where(entry.changed_by == selection.name)
+    if selection.code is not None:
+        statement = statement.where(entry.code == selection.code)
     if selection.since is not None:
         statement = statement.where(entry.changed_at >= selection.since)
     if selection.only_latest:

@@ -3,11 +3,14 @@
 import asyncio
 import re
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from heapq import nlargest
+from typing import Any
 from urllib.parse import urlencode
 
+from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -21,19 +24,52 @@ from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import find_earlier_urls, plan_reversal
 from urlshortener.links.service import LinkService
+from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity_rows import AccountEntry, ActivityRows, Entry, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
 from urlshortener.web.dashboard.forms import read_form
+from urlshortener.web.dashboard.list_view import without_origin
 from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.translation import translate
 
 _SEARCHED_CHANGES = 30  # of each link, to find out who has set a URL
 _MAX_NAME_LENGTH = 320
 _MAX_SUGGESTED_NAMES = 100
 _MAX_SUGGESTED_BYTES = 80  # of a name, to keep the page small
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
+_RESULTS = {
+    "restored": Message("Restored %(links)s."),
+    "disabled": Message("Disabled %(links)s."),
+    "undone": Message("Undid the change to %(links)s."),
+    "not_undone": Message("Could not undo the change to %(links)s."),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class _View:
+    """What the page shows. The URL contains all of it."""
+
+    name: str = ""  # only the activity of this person or key
+    code: str = ""  # only the activity of this link
+    before: ChangeCursor | None = None
+    shows_each: bool = False  # whether similar entries are listed separately
+
+    @classmethod
+    def read(cls, request: Request) -> "_View":
+        query, name = request.query_params, read_name(request)
+        code = query.get("link", "")
+        before = parse_change_cursor(query.get("before", ""))
+        return cls(name, code if is_link_key(code) and not name else "", before, "each" in query)
+
+    def url(self, **changes: Any) -> str:
+        """Return the URL of this view, with some fields replaced."""
+        view = replace(self, **changes)
+        before, each = view.before and format_change_cursor(view.before), "1" if view.shows_each else ""
+        query = {"name": view.name, "link": view.code, "before": before, "each": each}
+        return f"{ACTIVITY}?{urlencode({parameter: value for parameter, value in query.items() if value})}"
 
 
 class ActivityPage:
@@ -54,20 +90,24 @@ class ActivityPage:
         self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show the latest activity of everybody, or of the person or key in the query parameter `name`.
+        """Show the latest activity of everybody, of a person or key (query parameter `name`), or of a link (`link`).
 
-        With the query parameter `each`, similar entries are not combined.
+        The page has one field for all of them. So if `name` is the code or the short URL of a link, redirect to it.
         """
-        before = parse_change_cursor(request.query_params.get("before", ""))
-        name, page = await self._find(request, principal, before)
+        view, page = await self._find(request, principal, _View.read(request))
+        name = view.name
+        if name and (code := await self._find_typed_code(request, principal, name, is_known_name=bool(page.rows))):
+            return redirect(_View(code=code).url())
         examples = [(row, entry) for row in page.link_rows for entry in row.examples]
         # Combined rows need a history only to follow renamed tags.
         history_codes = {entry.code for row, entry in examples if not row.action or "tags" in entry.change.fields}
         return await render(
             "activity.html",
+            view=view,
             name=name,
-            names=[] if name and page.rows else _suggested(await self._credentials.names(principal)),
-            page_url=_current_url(request),
+            message=_result_message(request.query_params),
+            has_failed=request.query_params.get("done") == "not_undone",
+            names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
             page=page,
@@ -76,46 +116,55 @@ class ActivityPage:
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
             is_revoked="revoked" in request.query_params,
-            is_first_page=before is None,
-            shows_each="each" in request.query_params,
-            activity_page_url=_url,
             describe=describe,
             describe_account_change=describe_account_change,
             zone=reader_zone(request),
         )
 
-    async def _find(
-        self, request: Request, principal: Principal, before: ChangeCursor | None
-    ) -> tuple[str, ActivityRows]:
-        """Return the full name and its rows. The name of a key may be typed without its prefix."""
-        typed, shows_each = read_name(request), "each" in request.query_params
-        for name in (typed, KEY_NAME_PREFIX + typed) if typed else ("",):
-            read = partial(self._read_entries, principal, name or None)
-            page = await read_rows(read, before, reader_zone(request), shows_each=shows_each)
+    async def _find(self, request: Request, principal: Principal, view: _View) -> tuple[_View, ActivityRows]:
+        """Return the view with the full name, and its rows. The name of a key may be typed without its prefix."""
+        for name in (view.name, KEY_NAME_PREFIX + view.name) if view.name else ("",):
+            read = partial(self._read_entries, principal, ActivityFilter(name or None, code=view.code or None))
+            page = await read_rows(read, view.before, reader_zone(request), shows_each=view.shows_each)
             if page.rows:
-                return name, page
-        return typed, page
+                return replace(view, name=name), page
+        return view, page
+
+    async def _find_typed_code(self, request: Request, principal: Principal, text: str, *, is_known_name: bool) -> str:
+        """Return the code of the link that a text refers to, or an empty string.
+
+        If the text is also the name of a person or a key, it must be a short URL or begin with a slash.
+        """
+        code = without_origin(text, self._public_url.of(request.scope))
+        if (is_known_name and code == text) or not is_link_key(code):
+            return ""
+        return code if await self._links.get_many(principal, [code]) else ""
 
     async def _read_entries(
-        self, principal: Principal, name: str | None, limit: int, before: ChangeCursor | None
+        self, principal: Principal, selection: ActivityFilter, limit: int, before: ChangeCursor | None
     ) -> Sequence[Entry]:
+        if selection.code:
+            return await self._links.activity(principal, selection, limit, before)
         of_links, of_accounts = await asyncio.gather(
-            self._links.activity(principal, ActivityFilter(name), limit, before),
-            self._account_history.list(principal, name, limit, before and (before.changed_at, before.code)),
+            self._links.activity(principal, selection, limit, before),
+            self._account_history.list(principal, selection.name, limit, before and (before.changed_at, before.code)),
         )
         entries: list[Entry] = [*of_links, *map(AccountEntry, of_accounts)]
         return nlargest(limit, entries, key=lambda entry: entry.cursor)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Restore or disable a link, or undo a change, and show the same page again."""
+        """Restore or disable a link, or undo a change, and show the same page with the result."""
         form, own_hosts = await read_form(request), self._public_url.own_hosts(request.scope)
         if "restore" in form:
             await self._restore(principal, form, own_hosts)
+            result = {"done": "restored", "code": form["restore"]}
         elif "disable" in form:
             await self._links.update(principal, form["disable"], Change(enabled=False), own_hosts)
+            result = {"done": "disabled", "code": form["disable"]}
         else:
-            await self._undo(principal, form, own_hosts)
-        return redirect(_current_url(request))
+            is_undone = await self._undo(principal, form, own_hosts)
+            result = {"done": "undone" if is_undone else "not_undone", "code": form["undo"]}
+        return redirect(f"{_View.read(request).url()}&{urlencode(result)}")
 
     async def _restore(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
         """Restore the version of a link that the page has shown. With `author`, also undo their changes of its URLs."""
@@ -128,13 +177,23 @@ class ActivityPage:
             urls = find_earlier_urls(link, history, form["author"])
         await self._links.restore(principal, link.code, Change(**(urls or {})), own_hosts, version=link.version)
 
-    async def _undo(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
+    async def _undo(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> bool:
+        """Undo a change as far as possible. Return whether anything was undone, now or earlier."""
         link = await self._links.get(principal, form.get("undo", ""))
-        if change := await find_change(self._links, principal, link.code, form.get("version", "")):
-            history = await self._links.history(principal, link.code, _SEARCHED_CHANGES)
-            reversal = plan_reversal(change, link, history, self._now())
-            if reversal.is_possible:
-                await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
+        change = await find_change(self._links, principal, link.code, form.get("version", ""))
+        if change is None:
+            return False
+        history = await self._links.history(principal, link.code, _SEARCHED_CHANGES)
+        reversal = plan_reversal(change, link, history, self._now())
+        if reversal.is_possible:
+            await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
+        return reversal.is_possible or reversal.is_undone
+
+
+def _result_message(query: QueryParams) -> str:
+    """Return the message that confirms a button in a row, or an empty string."""
+    message, code = _RESULTS.get(query.get("done", "")), query.get("code", "")
+    return translate(message, links=f"/{code}") if message and is_link_key(code) else ""
 
 
 def _suggested(names: Sequence[str]) -> Sequence[str]:
@@ -144,16 +203,6 @@ def _suggested(names: Sequence[str]) -> Sequence[str]:
 def read_name(request: Request) -> str:
     """Return the name of a person or an API key in the query parameter `name`."""
     return request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
-
-
-def _current_url(request: Request) -> str:
-    before = parse_change_cursor(request.query_params.get("before", ""))
-    return _url(read_name(request), before, shows_each="each" in request.query_params)
-
-
-def _url(name: str, before: ChangeCursor | None, *, shows_each: bool) -> str:
-    query = {"name": name, "before": before and format_change_cursor(before), "each": "1" if shows_each else ""}
-    return f"{ACTIVITY}?{urlencode({parameter: value for parameter, value in query.items() if value})}"
 
 
 def format_change_cursor(cursor: ChangeCursor) -> str:
