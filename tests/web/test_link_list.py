@@ -132,7 +132,7 @@ async def test_the_parameters_of_earlier_campaigns_can_be_used_again(browser: ht
 async def test_a_form_with_an_error_keeps_the_selection_and_everything_typed(browser: httpx.AsyncClient) -> None:
     for code in ("ant", "bee"):
         await shorten(browser, "https://example.com/", code=code)
-    fields = {"action": "set_expired_url", "expired_url": "no address", "tag": "typed", "end": "2030-01-01"}
+    fields = {"action": "set_expiry", "expired_url": "no address", "tag": "typed", "end": "2030-01-01"}
     page = await change(browser, "/ui/change?sort=changed", **fields, code="bee")
     assert page.status_code == 200
     assert "This is not a URL" in text_of(page)
@@ -150,25 +150,24 @@ async def test_many_links_lead_elsewhere_after_their_end(browser: httpx.AsyncCli
     async def ends() -> list[str | None]:
         return [(await links.resolver.find(code)).expired_url for code in ("ant", "bee", "cat")]  # type: ignore[union-attr]
 
-    await change(browser, action="set_expired_url", expired_url="example.com/next", code=["ant", "bee"])
+    await change(browser, action="set_expiry", expired_url="example.com/next", code=["ant", "bee"])
     assert await ends() == ["https://example.com/next"] * 2 + [None]
     confirmation = await change(
-        browser, "/ui/change?tag=sale", action="set_expired_url", expired_url="a.example", all="yes"
+        browser, "/ui/change?tag=sale", action="set_expiry", expired_url="a.example", all="yes"
     )
     assert "Redirect 3 links to a.example after expiry?" in text_of(confirmation)
     await change(browser, "/ui/change?tag=sale", **hidden_fields(confirmation))
     assert await ends() == ["https://a.example/"] * 3
     await change(browser, action="remove_expired_url", code="ant")
     assert (await ends())[0] is None
-    own = await change(browser, action="set_expired_url", expired_url="http://s.example/ant", code="ant")
+    own = await change(browser, action="set_expiry", expired_url="http://s.example/ant", code="ant")
     assert "leads to this URL shortener itself" in text_of(own)
 
 
-@pytest.mark.parametrize("action", ["set_end", "set_expired_url"])
-async def test_either_button_saves_both_expiry_fields(browser: httpx.AsyncClient, links: Links, action: str) -> None:
+async def test_one_button_saves_both_expiry_fields(browser: httpx.AsyncClient, links: Links) -> None:
     for code in ("ant", "bee"):
         await shorten(browser, "https://example.com/", code=code, tags=code)
-    fields = {"action": action, "end": "2030-01-01", "zone": "UTC", "expired_url": "a.example"}
+    fields = {"action": "set_expiry", "end": "2030-01-01", "zone": "UTC", "expired_url": "a.example"}
     await change(browser, **fields, code="ant")
     confirmation = await change(browser, "/ui/change?tag=bee", **fields, all="yes")
     assert "Set the expiry date of 1 link to Jan 1, 2030, and redirect to a.example" in text_of(confirmation)

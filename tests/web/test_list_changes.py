@@ -35,7 +35,7 @@ async def result_of(browser: httpx.AsyncClient, changed: httpx.Response) -> str:
         ({"action": "add_tag", "tag": "Spring"}, "“spring” to /cat1, /dog.", {"tag": "spring"}, {"dog", "cat1"}),
         ({"action": "remove_tag", "tag": "sale"}, "", {"tag": "sale"}, {"cat0", "cat2", "cat3", "cat4"}),
         ({"action": "disable"}, "Disabled /cat1, /dog.", {"state": "disabled"}, {"dog", "cat1"}),
-        ({"action": "set_end", "end": "2026-12-24", "zone": "UTC"}, "the expiry date of /cat1, /dog.", {}, None),
+        ({"action": "set_expiry", "end": "2026-12-24", "zone": "UTC"}, "the expiry date of /cat1, /dog.", {}, None),
         ({"action": "delete"}, "Deleted /cat1, /dog. Undo", {}, {"cat0", "cat2", "cat3", "cat4"}),
     ],
 )
@@ -87,7 +87,7 @@ async def test_enabling_counts_and_undoes_only_the_links_that_were_disabled(brow
 
 
 async def test_links_end_after_the_chosen_day(browser: httpx.AsyncClient) -> None:
-    await change(browser, action="set_end", end="2026-12-24", zone="Asia/Tokyo", code="dog")
+    await change(browser, action="set_expiry", end="2026-12-24", zone="Asia/Tokyo", code="dog")
     assert "until Dec 24, 2026, 15:00" in text_of(await browser.get("/ui"))
     browser.cookies["timezone"] = "Asia/Tokyo"
     assert "dog until Dec 24, 2026 created today, 19:00" in text_of(await browser.get("/ui"))
@@ -243,7 +243,7 @@ async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.Asyn
     [
         ({"action": "delete"}, "Select the links that you want to change."),
         ({"action": "add_tag", "code": "dog"}, "Type a tag first."),
-        ({"action": "set_end", "end": "", "code": "dog"}, "Choose a date first."),
+        ({"action": "set_expiry", "end": "", "code": "dog"}, "Choose a date first."),
         ({"action": "delete", "all": "yes"}, "filter must contain at least one field."),
         ({"action": "unknown", "code": "dog"}, "Press the button for the change that you want."),
         ({"action": "delete", "all": "yes", "total": "x" * 99, "code": "dog"}, "filter must contain"),

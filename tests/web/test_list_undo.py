@@ -50,10 +50,10 @@ async def read(links: Links) -> list[Link]:
         ({"action": "add_tag", "tag": "pets, sale"}, "/cat, /dog"),
         ({"action": "remove_tag", "tag": "pets"}, "/cat"),
         ({"action": "set_target", "new_target": NEW, "previewed_target": NEW}, "/cat, /dog"),
-        ({"action": "set_end", "end": "2030-01-01"}, "/cat, /dog"),
+        ({"action": "set_expiry", "end": "2030-01-01"}, "/cat, /dog"),
         ({"action": "remove_end"}, "/cat"),
-        ({"action": "set_expired_url", "expired_url": NEW}, "/cat, /dog"),
-        ({"action": "set_end", "end": "2030-01-01", "expired_url": "https://a.example"}, "/cat, /dog"),
+        ({"action": "set_expiry", "expired_url": NEW}, "/cat, /dog"),
+        ({"action": "set_expiry", "end": "2030-01-01", "expired_url": "https://a.example"}, "/cat, /dog"),
         ({"action": "remove_expired_url"}, "/cat"),
         ({"action": "disable"}, "/cat, /dog"),
     ],
@@ -118,7 +118,7 @@ async def test_a_deleted_link_does_not_stop_the_undo(browser: httpx.AsyncClient,
 async def test_an_expiry_date_that_has_passed_is_not_restored(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
-    page = await act(browser, action="set_end", end="2030-01-01")
+    page = await act(browser, action="set_expiry", end="2030-01-01")
     clock.advance(hours=2)
     assert "Undid the change, except for /cat." in text_of(await press_undo(browser, page))
     assert [link.expires_at is None for link in await read(links)] == [False, True]

@@ -33,7 +33,7 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
-_EXPIRY_ACTIONS = {"set_end", "set_expired_url", "set_expiry"}
+_EXPIRY_ACTIONS = {"set_end", "set_expired_url", "set_expiry"}  # the date, the target after expiry, or both
 _FIELDS_OF_A_STEP = (
     "action",
     "tag",
@@ -180,8 +180,8 @@ class ChangePages:
             form = {**form, "tag": normalise_tag(form.get("tag", ""))}
             if form["tag"] == normalise_tag(view.tag):
                 return redirect(_back_url(view, form))
-        if form.get("action") in _EXPIRY_ACTIONS and form.get("end") and form.get("expired_url"):
-            form = {**form, "action": "set_expiry"}  # either button saves both fields, so that neither is lost
+        if form.get("action") in _EXPIRY_ACTIONS:
+            form = {**form, "action": _expiry_action(form)}
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "erase":
@@ -307,15 +307,20 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
     return changes[action]
 
 
+def _expiry_action(form: Mapping[str, str]) -> str:
+    """Return the action that saves only the expiry fields that are filled in."""
+    if not form.get("expired_url"):
+        return "set_end"
+    return "set_expiry" if form.get("end") else "set_expired_url"
+
+
 def _read_expiry(form: Mapping[str, str]) -> BulkChange:
     """Return a change that sets the expiry date, the target after expiry, or both. Raises InvalidBody."""
     values: dict[str, Any] = {}
     if form["action"] != "set_expired_url":
         values["expires_at"] = read_end(form.get("end", ""), parse_zone(form.get("zone", "UTC")))
     if form["action"] != "set_end":
-        if not form.get("expired_url"):
-            raise InvalidBody(Message("Enter a URL first."), "expired_url")
-        values["expired_url"] = with_scheme(form["expired_url"])
+        values["expired_url"] = with_scheme(form.get("expired_url", ""))
     return BulkChange(**values)
 
 
