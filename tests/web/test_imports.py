@@ -498,3 +498,18 @@ async def test_columns_can_have_the_names_that_the_page_shows(
     browser.headers["Accept-Language"] = language
     page = await check(browser, f"{names}\nhttps://example.com/,Sale,spring")
     assert {("title", "Sale"), ("tags", "spring")} <= set(_Form(page.text).fields)
+
+
+@pytest.mark.parametrize(
+    ("title", "label", "copied"),
+    [
+        ("", "Copy all short links", "http://s.example/ant\nhttp://s.example/bee"),
+        ("A bee", "Copy titles and short links", "\thttp://s.example/ant\nA bee\thttp://s.example/bee"),
+    ],
+)
+async def test_the_copied_short_links_form_one_column(
+    browser: httpx.AsyncClient, title: str, label: str, copied: str
+) -> None:
+    page = await check(browser, f"url,code,title\nexample.com/a,ant,\nexample.com/b,bee,{title}\n")
+    result = await browser.get((await send(browser, _Form(page.text).fields)).headers["Location"])
+    assert f'data-copy="{copied}" hidden>{label}<' in result.text
