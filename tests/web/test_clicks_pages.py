@@ -535,6 +535,19 @@ async def test_the_page_of_a_tag_leads_to_its_deleted_links(campaign: httpx.Asyn
     assert 'aria-label="Restore cat"' in deleted.text
 
 
+async def test_a_tag_on_the_page_of_a_link_leads_to_the_report_of_the_tag(campaign: httpx.AsyncClient) -> None:
+    report = await campaign.get(follow(await campaign.get("/ui/links/cat"), "spring sale"))
+    assert "Tag “spring sale”" in text_of(report)
+
+
+@pytest.mark.parametrize(("content", "name"), [("links", "by_link"), ("utm_source", "by_utm_source")])
+async def test_the_name_of_a_download_says_how_clicks_are_grouped(
+    campaign: httpx.AsyncClient, content: str, name: str
+) -> None:
+    response = await campaign.get(f"/ui/clicks?period=today&csv={content}")
+    assert f"''all_clicks_{name}_2026-" in response.headers["Content-Disposition"]
+
+
 async def test_the_name_of_a_download_contains_a_japanese_tag(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", tags="春")
     response = await browser.get("/ui/tags/春?period=today&csv=clicks")

@@ -43,6 +43,7 @@ from urlshortener.web.dashboard.utm_parameters import find_campaign_link
 
 _DEFAULT_PERIOD = "30d"
 _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the query parameter `csv`
+_FILE_NAMES = {"links": ("clicks", "by", "link"), "utm_source": ("clicks", "by", "utm", "source")}
 _SUGGESTED_TAGS = 100
 _TAGS_ON_A_PAGE = 50
 _MAX_DOWNLOAD_SECONDS = 25.0
@@ -183,7 +184,7 @@ class GroupPages:
                 raise NotFound(Message("There is no such table."))
             async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
                 table = await _TABLES[content](links_with_totals(self._links, principal, totals), {})
-            return csv_download(table, [group.tag, content], None)
+            return csv_download(table, [group.tag, *_FILE_NAMES[content]], None)
         ranking = dict(islice(totals.items(), MAX_RANKED_LINKS))
         links = await find_links(self._links, principal, ranking)
         part = await render_totals(view, sum(totals.values()), ranking, links)
@@ -219,7 +220,7 @@ class GroupPages:
         async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
             clicked = clicked_links(self._analytics, self._links, principal, group, period=period, value=view.value)
             table = await _TABLES[content](clicked, time_columns(period, self._analytics.calendar.first_single_day))
-        return csv_download(table, [name, *(view.value or ()), content], period)
+        return csv_download(table, [name, *(view.value or ()), *_FILE_NAMES[content]], period)
 
 
 def _open_renamed(request: Request, name: str) -> Response:
