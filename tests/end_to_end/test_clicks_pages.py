@@ -180,6 +180,21 @@ def test_the_graph_shows_the_numbers_under_the_pointer(chromium: Browser, system
         expect(page.locator(".reading")).to_be_hidden()
 
 
+def test_the_buttons_below_the_graph_stay_on_one_line_beside_a_long_legend(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    click(system, code)
+    with new_page(chromium, viewport={"width": 1000, "height": 800}) as page:
+        sign_in(page, system)
+        open_clicks(page, system, f"/ui/links/{code}?period=7d", 1)
+        measure = """(length) => {
+            document.querySelector("figcaption").textContent = "word ".repeat(length);
+            return [...document.querySelectorAll(".tools summary")].map((each) => each.getBoundingClientRect().top);
+        }"""
+        for length in range(0, 40, 2):
+            tops = page.evaluate(measure, length)
+            assert len(tops) == 3 and max(tops) - min(tops) < 2, length
+
+
 def test_an_update_does_not_scroll_the_page(chromium: Browser, system: System) -> None:
     code = create_link(system)
     click(system, code)

@@ -400,7 +400,7 @@ def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, 
         sign_in(page, system)
         expect(page.locator(".links li", has_text=code).locator(".trend svg")).to_be_visible()
         page.goto(f"{pages_of(system)}/ui?q={code}")
-        for part in (".name > a", ".clicks", ".tag", ".target", ".title"):
+        for part in (".name > a", ".clicks", ".trend svg", ".tag", ".target", ".title"):
             expect(page.locator(f".links {part}")).to_be_in_viewport(ratio=1)
         page.get_by_text("Filter and sort").click()
         page.get_by_label("Order").select_option("Last click")

@@ -69,7 +69,7 @@ def test_the_browser_submits_all_parts_of_a_long_table(chromium: Browser, system
         page.get_by_label("Or choose a CSV file").set_input_files(
             {"name": "links.csv", "mimeType": "text/csv", "buffer": content}
         )
-        page.get_by_role("button", name="Check the links").click()
+        page.get_by_role("button", name="Preview the import").click()
         page.get_by_role("button", name="Create 2,001 links").click()
         expect(page.get_by_role("heading", name="2,001 links created")).to_be_visible(timeout=60_000)
         page.reload()  # the address is that of the result

@@ -126,7 +126,7 @@ def import_40_links(page: Page, system: System) -> str:
     """Return the URL of the page with the result."""
     page.goto(f"{pages_of(system)}/ui/import")
     page.locator("textarea").fill("url\n" + "".join(f"https://example.com/{number}\n" for number in range(40)))
-    page.get_by_role("button", name="Check").click()
+    page.get_by_role("button", name="Preview the import").click()
     page.get_by_role("button", name="Create 40 links").click()
     page.wait_for_url("**/ui/import/*")
     return page.url

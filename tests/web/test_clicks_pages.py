@@ -67,7 +67,7 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
     renamed = await campaign.post(action, data=hidden_fields(question), follow_redirects=True)
     assert renamed.url.path == "/ui/tags/easter" and "Renamed the tag on 2 links." in text_of(renamed)
     assert figures(renamed)["Clicks by people"] == "27"
-    assert "easter 2 links 0 pets 1 link 0 Edit About these numbers" in text_of(await campaign.get("/ui/tags"))
+    assert "easter 2 links 0 pets 1 link 0 Edit New clicks are added" in text_of(await campaign.get("/ui/tags"))
 
 
 async def test_deleting_a_tag_on_its_page_leads_to_the_remaining_tags(campaign: httpx.AsyncClient) -> None:
@@ -230,9 +230,9 @@ async def test_totals_and_downloads_have_a_time_limit(
 async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.AsyncClient) -> None:
     ended = text_of(await campaign.get("/ui/clicks?from=2026-11-20&to=2026-11-22"))
     assert "Previous period: Nov 17 – 19, 2026" in ended
-    assert "Previous period: Nov 22, 2026, up to the current time" in text_of(
-        await campaign.get("/ui/clicks?period=today")
-    )
+    assert "up to the current time" not in ended
+    today = text_of(await campaign.get("/ui/clicks?period=today"))
+    assert "Previous period: Nov 22, 2026" in today and "up to the current time" in today
 
 
 async def test_the_explanation_derives_the_number_of_the_period(

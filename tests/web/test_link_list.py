@@ -152,9 +152,7 @@ async def test_many_links_lead_elsewhere_after_their_end(browser: httpx.AsyncCli
 
     await change(browser, action="set_expiry", expired_url="example.com/next", code=["ant", "bee"])
     assert await ends() == ["https://example.com/next"] * 2 + [None]
-    confirmation = await change(
-        browser, "/ui/change?tag=sale", action="set_expiry", expired_url="a.example", all="yes"
-    )
+    confirmation = await change(browser, "/ui/change?tag=sale", action="set_expiry", expired_url="a.example", all="yes")
     assert "Redirect 3 links to a.example after expiry?" in text_of(confirmation)
     await change(browser, "/ui/change?tag=sale", **hidden_fields(confirmation))
     assert await ends() == ["https://a.example/"] * 3
