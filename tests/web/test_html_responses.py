@@ -1,6 +1,8 @@
 """When errors and documentation are HTML pages, and what these pages must not contain."""
 
 import re
+from html import unescape
+from uuid import uuid4
 
 import httpx
 import pytest
@@ -57,3 +59,15 @@ async def test_the_documentation_page_lists_all_routes(shortener: httpx.AsyncCli
             assert f"{method.upper()}</b> {path}</code>" in html
     anchors = set(re.findall(r'id="([^"]+)"', html))
     assert set(re.findall(r'href="#([^"]+)"', html)) <= anchors
+
+
+async def test_the_api_accepts_every_example_request_in_the_documentation(shortener: httpx.AsyncClient) -> None:
+    examples = []
+    for section in (await shortener.get("/docs")).text.split("<h3>Responses</h3>"):
+        if body := re.search("<h3>Request body</h3>.*?<pre>(.*?)</pre>", section, re.DOTALL):
+            method, path = re.findall(r"([A-Z]+)</b> (/\S+)</code>", section)[-1]
+            examples.append((method, path.format(code="cat", tag="summer", id=uuid4()), unescape(body[1])))
+    assert len(examples) > 5
+    for method, path, text in examples:
+        response = await shortener.request(method, path, content=text, headers={"Content-Type": "application/json"})
+        assert response.status_code in (200, 201, 404, 409), (path, response.text)

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator, Mapping
+from functools import partial
 from typing import Any
 
 from urlshortener.web import pages
@@ -49,7 +50,7 @@ def _body(body: Mapping[str, Any] | None, schemas: Mapping[str, Any]) -> dict[st
     if body is None:
         return None
     schema = body["content"]["application/json"]["schema"]
-    return {"schema": _name(schema), "examples": [_pretty(_example(schema, schemas))]}
+    return {"schema": _name(schema), "examples": [_pretty(_example(schema, schemas, is_request=True))]}
 
 
 def _response(status: str, response: Mapping[str, Any], schemas: Mapping[str, Any]) -> dict[str, Any]:
@@ -81,18 +82,28 @@ def _schemas(schemas: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def _example(schema: Mapping[str, Any], schemas: Mapping[str, Any]) -> Any:
-    """Return the example of a schema. If it has none, build one from the examples of its parts."""
+def _example(schema: Mapping[str, Any], schemas: Mapping[str, Any], *, is_request: bool = False) -> Any:
+    """Return the example of a schema. If it has none, build one from the examples of its parts.
+
+    A request has only the required fields and those with an example, because some fields exclude each other.
+    """
+    example_of = partial(_example, schemas=schemas, is_request=is_request)
     schema = schemas.get(_name(schema), schema)
     if "example" in schema:
         return schema["example"]
     if "examples" in schema:
         return schema["examples"][0]
+    if "enum" in schema:
+        return schema["enum"][0]
     if "anyOf" in schema:
-        return _example(schema["anyOf"][0], schemas)
+        return example_of(schema["anyOf"][0])
     if "properties" in schema:
-        return {name: _example(part, schemas) for name, part in schema["properties"].items()}
-    return [_example(schema["items"], schemas)] if "items" in schema else _EXAMPLES.get(_type(schema))
+        return {
+            name: example_of(part)
+            for name, part in schema["properties"].items()
+            if not is_request or "examples" in part or name in schema.get("required", [])
+        }
+    return [example_of(schema["items"])] if "items" in schema else _EXAMPLES.get(_type(schema))
 
 
 _EXAMPLES = {"date-time": "2030-01-31T12:00:00Z", "string": "text", "integer": 12, "boolean": True}
