@@ -130,7 +130,7 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
         sign_in(page, system)
         page.get_by_role("link", name="Create many links").click()
         page.get_by_label("Copy the cells").fill(cells.replace("example.com/7", "no address"))
-        page.get_by_role("button", name="Check").click()
+        page.get_by_role("button", name="Preview the import").click()
         expect(page.get_by_text("This is not a URL")).to_be_in_viewport()
         page.get_by_label("Target URL, row 9").fill("example.com/7")
         expect(page.get_by_text("cannot be created yet")).to_be_hidden()
@@ -152,7 +152,7 @@ def test_a_file_is_dropped_and_its_unknown_column_is_used(chromium: Browser, sys
         sign_in(page, system)
         page.get_by_role("link", name="Create many links").click()
         page.get_by_label("Copy the cells").dispatch_event("drop", {"dataTransfer": page.evaluate_handle(with_file)})
-        page.get_by_role("button", name="Check").click()
+        page.get_by_role("button", name="Preview the import").click()
         page.get_by_label("Store").select_option(label="Title")
         check_accessibility(page)
         expect(page.get_by_role("progressbar")).to_be_hidden()
@@ -529,6 +529,19 @@ def test_a_new_user_sees_the_first_click_within_a_minute(chromium: Browser, tmp_
                 assert time.monotonic() - started_at < 60
         finally:
             process.terminate()
+
+
+def test_the_printed_command_for_a_sign_in_link_works_in_another_shell(tmp_path: Path) -> None:
+    names = ("SHORTENER_PORT", "ANALYTICS_PORT", "SHORTENER_OPS_PORT", "ANALYTICS_OPS_PORT")
+    environment = {**os.environ, "DATA_DIR": str(tmp_path / "my data"), **{name: str(free_port()) for name in names}}
+    command = [sys.executable, "-m", "urlshortener", "run"]
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            printed = next(line for line in process.stdout or () if "run: " in line).partition("run: ")[2]
+            link = subprocess.check_output(["sh", "-c", printed], text=True, timeout=30)
+        finally:
+            process.terminate()
+    assert link.startswith(f"http://127.0.0.1:{environment['SHORTENER_PORT']}/ui/sign-in/")
 
 
 def test_the_url_of_an_import_stays_readable_beside_all_utm_columns(chromium: Browser, system: System) -> None:

@@ -1,6 +1,7 @@
 """`urlshortener run`, `shortener` and `analytics`: start services and run them until a signal arrives."""
 
 import argparse
+import os
 import shlex
 import sys
 from collections.abc import Sequence
@@ -40,7 +41,7 @@ async def _greet(settings: Settings, is_new: bool, listeners: Sequence[Listener]
     key_file = shlex.quote(str(local_secrets.admin_token_file(settings)))
     key = "$ADMIN_TOKEN" if settings.admin_token else f"$(cat {key_file})"
     curl = f'curl -s -H "X-Api-Key: {key}"'
-    new_link = f"{_program()} ui"
+    new_link = " ".join([*_variables_for_ui(settings), _program(), "ui"])
     if sys.stdout.isatty():
         page = await sign_in_link(sessions, settings.public_url or shortener)
         hint = f"The link works once. For another one, run: {new_link}"
@@ -60,6 +61,17 @@ async def _greet(settings: Settings, is_new: bool, listeners: Sequence[Listener]
         f"  curl -i {shortener}/cat; {curl} {shortener}/api/v1/analytics/cat; echo",
         flush=True,
     )
+
+
+def _variables_for_ui(settings: Settings) -> list[str]:
+    """Return the assignments with which `urlshortener ui` finds this service from another shell. None has a secret."""
+    values = {
+        "DATA_DIR": settings.data_dir.resolve(),
+        "HOST": settings.host,
+        "SHORTENER_PORT": settings.shortener_port,
+        "PUBLIC_URL": settings.public_url,
+    }
+    return [f"{name}={shlex.quote(str(value))}" for name, value in values.items() if os.environ.get(name)]
 
 
 def _program() -> str:
