@@ -156,18 +156,42 @@ async def test_at_most_20_links_can_be_skipped(browser: httpx.AsyncClient, links
     assert await found(browser, state="disabled") == []
 
 
-async def test_the_preview_warns_if_a_colleague_has_set_the_target_of_a_new_link(
+async def test_the_preview_says_who_has_changed_the_target_of_a_new_link(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
     since = clock()
     await create(links, clock, "cat", by=INTRUDER)
-    await links.service.update(INTRUDER, "cat", Change(target=EVIL), NO_HOSTS)
-    await links.service.update(ADMIN, "cat", Change(tags=("b",)), NO_HOSTS)
-    assert "somebody else has set its target" not in text_of(await preview(browser, since))
-    await links.service.update(COLLEAGUE, "cat", Change(target=GOOD), NO_HOSTS)
-    assert "somebody else has set its target" in text_of(await preview(browser, since))
-    await links.service.update(INTRUDER, "cat", Change(target=EVIL), NO_HOSTS)
-    assert "somebody else has set its target" not in text_of(await preview(browser, since))
+    assert "changed the target after" not in text_of(await preview(browser, since))
+    for principal, url in ((INTRUDER, EVIL), (COLLEAGUE, GOOD), (INTRUDER, EVIL)):
+        await links.service.update(principal, "cat", Change(target=url), NO_HOSTS)
+        await links.service.update(ADMIN, "cat", Change(title=url), NO_HOSTS)
+        text = text_of(await preview(browser, since))
+        assert f"{principal.name} changed the target after this link was created" in text
+        assert "yourself" not in text
+
+
+@pytest.mark.parametrize("change", [Change(target=f"{GOOD}repaired"), Change(title="Checked")])
+async def test_the_preview_suggests_skipping_a_new_link_that_the_admin_has_changed(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, change: Change
+) -> None:
+    since = clock()
+    await create(links, clock, "cat", by=INTRUDER)
+    assert "yourself" not in text_of(await preview(browser, since))
+    await links.service.update(ADMIN, "cat", change, NO_HOSTS)
+    assert "You have changed this link yourself. Skip it" in text_of(await preview(browser, since))
+
+
+async def test_a_link_that_an_undo_has_disabled_warns_about_its_target(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = clock()
+    for code in ("cat", "dog"):
+        await create(links, clock, code, by=INTRUDER)
+    await links.service.update(ADMIN, "dog", Change(enabled=False), NO_HOSTS)
+    result = await confirm(browser, await preview(browser, since))
+    assert "The disabled links still have the same targets." in text_of(result)
+    assert "Check its target before you enable it." in text_of(await browser.get("/ui/links/cat"))
+    assert "Check its target" not in text_of(await browser.get("/ui/links/dog"))
 
 
 async def act_at_random(links: Links, clock: Clock, author: Principal, codes: Sequence[str], dice: Random) -> None:

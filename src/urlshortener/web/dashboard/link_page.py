@@ -13,6 +13,7 @@ from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import InvalidParameter, InvalidRequest, NotFound
+from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import NO_CHANGE, Change, Link
 from urlshortener.links.own_hosts import OwnHosts
@@ -231,6 +232,7 @@ class LinkPages:
             tabs=_tabs_for(principal),
             tab_urls={name: _tab_url(view, name) for name in _TABS},
             all_links=ListView(),
+            undo_name_prefix=UNDO_NAME_PREFIX,
             domain=_domain(link.target),
             origin=self._public_url.of(request.scope),
             zone=reader_zone(request),
