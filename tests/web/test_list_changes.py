@@ -333,3 +333,17 @@ async def test_a_view_that_a_change_has_emptied_does_not_report_a_failed_search(
     await change(browser, action="delete", code="dog")
     restored = await change(browser, "/ui/change?state=deleted&q=dog", action="restore", code="dog")
     assert "No links are left in this view." in text_of(await browser.get(restored.headers["Location"]))
+
+
+async def test_a_search_for_the_code_of_a_deleted_link_leads_to_who_deleted_it(browser: httpx.AsyncClient) -> None:
+    assert "has been deleted" not in text_of(await browser.get("/ui?q=dog&state=disabled"))
+    await change(browser, action="delete", code="dog")
+    page = await browser.get("/ui?q=/dog")
+    assert "The link /dog has been deleted." in text_of(page)
+    deleted = await browser.get(follow(page, "Show the deleted link"))
+    assert "admin deleted dog" in text_of(await browser.get(follow(deleted, "deleted today, 10:00")))
+
+
+async def test_the_changed_links_show_their_new_target_after_expiry(browser: httpx.AsyncClient) -> None:
+    done = await change(browser, action="set_expiry", end="2030-01-01", expired_url="a.example", code=["cat1", "dog"])
+    assert (await result_of(browser, done)).count("Target after expiry: https://a.example/") == 2

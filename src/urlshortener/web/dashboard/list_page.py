@@ -14,7 +14,7 @@ from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
 from urlshortener.link_key import domain_of, is_link_key
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.selection import ALL, LinkFilter, LinkPage
+from urlshortener.links.selection import ALL, DELETED, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.links.validation import REUSE_FIELDS, NewLink
@@ -145,6 +145,11 @@ class ListPages:
                 return {"deleted": form["replaces"]}
         return {"replaces": form["replaces"]}
 
+    async def _is_deleted(self, principal: Principal, text: str) -> bool:
+        """Whether a text is the code of a deleted link."""
+        link = (await self._links.get_many(principal, [text])).get(text) if is_link_key(text) else None
+        return link is not None and link.is_deleted
+
     async def _find_renamed(self, principal: Principal, tags: Iterable[str]) -> Mapping[str, str]:
         """Map each renamed tag to its current name."""
         return {tag: name for tag in tags if (name := await self._links.find_new_tag_name(principal, tag))}
@@ -246,6 +251,7 @@ class ListPages:
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
             new_tag_name=view.tag and not page.links and await self._links.find_new_tag_name(principal, view.tag),
+            is_deleted_code=not page.links and view.state != DELETED and await self._is_deleted(principal, view.q),
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
