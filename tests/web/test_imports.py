@@ -500,16 +500,10 @@ async def test_columns_can_have_the_names_that_the_page_shows(
     assert {("title", "Sale"), ("tags", "spring")} <= set(_Form(page.text).fields)
 
 
-@pytest.mark.parametrize(
-    ("title", "label", "copied"),
-    [
-        ("", "Copy all short links", "http://s.example/ant\nhttp://s.example/bee"),
-        ("A bee", "Copy titles and short links", "\thttp://s.example/ant\nA bee\thttp://s.example/bee"),
-    ],
-)
-async def test_the_copied_short_links_form_one_column(
-    browser: httpx.AsyncClient, title: str, label: str, copied: str
-) -> None:
-    page = await check(browser, f"url,code,title\nexample.com/a,ant,\nexample.com/b,bee,{title}\n")
+async def test_the_new_short_links_can_be_copied_with_or_without_their_titles(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code,title\nexample.com/a,ant,\nexample.com/b,bee,A bee\n")
     result = await browser.get((await send(browser, _Form(page.text).fields)).headers["Location"])
-    assert f'data-copy="{copied}" hidden>{label}<' in result.text
+    assert re.findall(r'data-copy="([^"]*)" hidden>(Copy [^<]+)', result.text) == [
+        ("http://s.example/ant\nhttp://s.example/bee", "Copy all short links"),
+        ("\thttp://s.example/ant\nA bee\thttp://s.example/bee", "Copy titles and short links"),
+    ]
