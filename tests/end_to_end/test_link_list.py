@@ -392,6 +392,14 @@ def test_after_editing_a_link_the_list_returns_to_its_row(chromium: Browser, sys
         expect(page.locator(":focus")).to_be_in_viewport()
 
 
+def test_a_phone_shows_all_expiry_fields_for_the_selected_links(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        open_list(page, system, 2).first.get_by_role("checkbox").check()
+        page.get_by_text("Actions", exact=True).click()
+        page.get_by_text("Expiry", exact=True).click()
+        expect(page.get_by_role("button", name="Remove the target after expiry")).to_be_in_viewport(ratio=1)
+
+
 def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, system: System) -> None:
     code = create_link(system, title="A long title " * 5, tags=["newsletter"])
     follow_links(system, [code])

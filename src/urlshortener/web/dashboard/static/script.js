@@ -149,6 +149,11 @@ document.addEventListener("click", (event) => {
   document.querySelector("#selected span:focus-within > button")?.click();
 });
 
+// On a phone, the fields for the expiry of these links may open below the window.
+document.addEventListener("toggle", ({ target }) => {
+  if (target.matches("#selected .foldable details[open]")) target.closest("#selected").scrollIntoView({ block: "nearest" });
+}, true);
+
 // ---- overlapping requests
 
 // A late response would replace the next page or its URL. So cancel pending requests when a page arrives, except those
