@@ -161,24 +161,29 @@ async def test_the_preview_says_who_has_changed_the_target_of_a_new_link(
 ) -> None:
     since = clock()
     await create(links, clock, "cat", by=INTRUDER)
-    assert "changed the target after" not in text_of(await preview(browser, since))
+    assert "changed where" not in text_of(await preview(browser, since))
     for principal, url in ((INTRUDER, EVIL), (COLLEAGUE, GOOD), (INTRUDER, EVIL)):
         await links.service.update(principal, "cat", Change(target=url), NO_HOSTS)
         await links.service.update(ADMIN, "cat", Change(title=url), NO_HOSTS)
         text = text_of(await preview(browser, since))
-        assert f"{principal.name} changed the target after this link was created" in text
-        assert "yourself" not in text
+        assert f"{principal.name} changed where this link leads" in text
+        assert "skip it" not in text
 
 
-@pytest.mark.parametrize("change", [Change(target=f"{GOOD}repaired"), Change(title="Checked")])
-async def test_the_preview_suggests_skipping_a_new_link_that_the_admin_has_changed(
-    browser: httpx.AsyncClient, links: Links, clock: Clock, change: Change
+async def test_the_preview_suggests_skipping_a_new_link_only_if_the_admin_has_changed_its_urls(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
     since = clock()
     await create(links, clock, "cat", by=INTRUDER)
-    assert "yourself" not in text_of(await preview(browser, since))
-    await links.service.update(ADMIN, "cat", change, NO_HOSTS)
-    assert "You have changed this link yourself. Skip it" in text_of(await preview(browser, since))
+    for principal, change, is_suggested in (
+        (ADMIN, Change(title="Checked"), False),
+        (ADMIN, Change(target=f"{GOOD}repaired"), True),
+        (INTRUDER, Change(expired_url=EVIL), False),
+        (ADMIN, Change(target=GOOD), False),
+        (ADMIN, Change(expired_url=None), True),
+    ):
+        await links.service.update(principal, "cat", change, NO_HOSTS)
+        assert ("skip it if it should keep working" in text_of(await preview(browser, since))) is is_suggested, change
 
 
 async def test_a_link_that_an_undo_has_disabled_warns_about_its_target(
@@ -189,9 +194,9 @@ async def test_a_link_that_an_undo_has_disabled_warns_about_its_target(
         await create(links, clock, code, by=INTRUDER)
     await links.service.update(ADMIN, "dog", Change(enabled=False), NO_HOSTS)
     result = await confirm(browser, await preview(browser, since))
-    assert "The disabled links still have the same targets." in text_of(result)
-    assert "Check its target before you enable it." in text_of(await browser.get("/ui/links/cat"))
-    assert "Check its target" not in text_of(await browser.get("/ui/links/dog"))
+    assert "The targets of the disabled links were not changed." in text_of(result)
+    assert "Check the target before" in text_of(await browser.get("/ui/links/cat"))
+    assert "Check the target before" not in text_of(await browser.get("/ui/links/dog"))
 
 
 async def act_at_random(links: Links, clock: Clock, author: Principal, codes: Sequence[str], dice: Random) -> None:

@@ -51,8 +51,7 @@ class UndoPlan:
     values: Mapping[str, Any]  # the fields of Change to set
     fields: Mapping[str, tuple[Any, Any]] = field(default_factory=dict)  # earlier and current values, as in LinkChange
     is_new: bool = False  # whether the author has created the link within the scope
-    target_changed_by: str = ""  # who last changed the target of a new link, unless it was an undo
-    last_changed_by: str = ""  # only for a new link
+    urls_changed_by: Sequence[str] = ()  # who last changed each URL of a new link, unless it was an undo
     needs_review: bool = False  # whether a part cannot be undone automatically
     may_be_hijacked: bool = False  # whether the link may still be hijacked afterwards; this needs a review
 
@@ -116,15 +115,9 @@ def _plan_for_new_link(link: Link, changes: Sequence[LinkChange], scope: UndoSco
     if not link.enabled or _is_approved(changes, scope):
         return None
     if not link.is_deleted:
-        name = next((change.changed_by for change in reversed(changes) if "target" in change.fields), "")
-        return UndoPlan(
-            link,
-            link.created_at,
-            {},
-            is_new=True,
-            target_changed_by="" if name.startswith(UNDO_NAME_PREFIX) else name,
-            last_changed_by=changes[-1].changed_by if changes else "",
-        )
+        by_field = {name: change.changed_by for change in changes for name in URL_FIELDS & change.fields.keys()}
+        names = sorted({name for name in by_field.values() if not name.startswith(UNDO_NAME_PREFIX)})
+        return UndoPlan(link, link.created_at, {}, is_new=True, urls_changed_by=tuple(names))
     # It cannot be disabled, and somebody may restore it together with other links.
     is_deleted_by_admin = scope.author != scope.admin.name and _is_deleted_by(scope.admin.name, changes)
     return None if is_deleted_by_admin else UndoPlan(link, link.created_at, {}, needs_review=True)
