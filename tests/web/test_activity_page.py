@@ -147,6 +147,40 @@ async def test_a_message_says_whether_a_change_was_undone(browser: httpx.AsyncCl
     assert "Could not undo the change to /cat." in text_of(await press(browser, page, "Undo this change to cat"))
 
 
+async def test_a_message_says_that_a_url_was_not_restored(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    for number in "12":
+        change = Change(title=number, expired_url=f"https://evil.example/{number}")
+        await links.service.update(INTRUDER, "cat", change, NO_HOSTS)
+    page = await browser.post("/ui/activity?name=ci", data={"undo": "cat", "version": "3"}, follow_redirects=True)
+    assert "Undid only a part of the change to /cat." in text_of(page)
+
+
+@pytest.mark.parametrize(
+    ("url", "message"),
+    [
+        ("/ui/activity?done=disabled&code=cat", "Disabled /cat."),
+        ("/ui/activity?name=admin&revoked", "has been removed"),
+        ("/ui/people?removed=anything", "has been removed"),
+    ],
+)
+async def test_a_link_from_another_site_shows_no_confirmation(
+    browser: httpx.AsyncClient, url: str, message: str
+) -> None:
+    for site, is_shown in (("same-origin", True), ("cross-site", False), ("none", False)):
+        assert (message in text_of(await browser.get(url, headers={"Sec-Fetch-Site": site}))) is is_shown
+
+
+async def test_the_settings_lead_back_to_the_changes_of_a_link(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    for number in "12":
+        await links.service.update(INTRUDER, "cat", Change(target=f"https://evil.example/{number}"), NO_HOSTS)
+    page = await browser.get("/ui/activity?link=cat")
+    settings = await browser.get(follow(page, "Review and restore https://evil.example/1"))
+    [back] = re.findall(r'href="([^"]+)"[^>]*>Back to Activity', settings.text)
+    assert (await browser.get(back, follow_redirects=True)).url == page.url
+
+
 async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncClient, people: People) -> None:
     await people.invite(ADMIN, ANA, Role.EDITOR)
     await browser.post("/ui/keys", data={"name": "News", "role": "editor"})

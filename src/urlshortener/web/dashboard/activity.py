@@ -30,8 +30,8 @@ from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity_rows import AccountEntry, ActivityRows, Entry, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
 from urlshortener.web.dashboard.forms import read_form
-from urlshortener.web.dashboard.list_view import without_origin
-from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
+from urlshortener.web.dashboard.list_view import code_or_text
+from urlshortener.web.dashboard.render import may_be_forged, page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import translate
 
@@ -44,6 +44,7 @@ _RESULTS = {
     "restored": Message("Restored %(links)s."),
     "disabled": Message("Disabled %(links)s."),
     "undone": Message("Undid the change to %(links)s."),
+    "partly_undone": Message("Undid only a part of the change to %(links)s. Check its settings."),
     "not_undone": Message("Could not undo the change to %(links)s."),
 }
 
@@ -92,12 +93,13 @@ class ActivityPage:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the latest activity of everybody, of a person or key (query parameter `name`), or of a link (`link`).
 
-        The page has one field for all of them. So if `name` is the code or the short URL of a link, redirect to it.
+        The page has one field for all of them. If `name` is a code or a short URL, redirect to that link's activity.
         """
         view, page = await self._find(request, principal, _View.read(request))
         name = view.name
         if name and (code := await self._find_typed_code(request, principal, name, is_known_name=bool(page.rows))):
             return redirect(_View(code=code).url())
+        result = QueryParams() if may_be_forged(request) else request.query_params
         examples = [(row, entry) for row in page.link_rows for entry in row.examples]
         # Combined rows need a history only to follow renamed tags.
         history_codes = {entry.code for row, entry in examples if not row.action or "tags" in entry.change.fields}
@@ -105,8 +107,8 @@ class ActivityPage:
             "activity.html",
             view=view,
             name=name,
-            message=_result_message(request.query_params),
-            has_failed=request.query_params.get("done") == "not_undone",
+            message=_result_message(result),
+            has_failed=result.get("done") in ("partly_undone", "not_undone"),
             names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
@@ -115,7 +117,7 @@ class ActivityPage:
             histories=await self._links.histories(principal, history_codes, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
-            is_revoked="revoked" in request.query_params,
+            is_revoked="revoked" in result,
             describe=describe,
             describe_account_change=describe_account_change,
             zone=reader_zone(request),
@@ -135,7 +137,7 @@ class ActivityPage:
 
         If the text is also the name of a person or a key, it must be a short URL or begin with a slash.
         """
-        code = without_origin(text, self._public_url.of(request.scope))
+        code = code_or_text(text, self._public_url.of(request.scope))
         if (is_known_name and code == text) or not is_link_key(code):
             return ""
         return code if await self._links.get_many(principal, [code]) else ""
@@ -162,8 +164,7 @@ class ActivityPage:
             await self._links.update(principal, form["disable"], Change(enabled=False), own_hosts)
             result = {"done": "disabled", "code": form["disable"]}
         else:
-            is_undone = await self._undo(principal, form, own_hosts)
-            result = {"done": "undone" if is_undone else "not_undone", "code": form["undo"]}
+            result = {"done": await self._undo(principal, form, own_hosts), "code": form["undo"]}
         return redirect(f"{_View.read(request).url()}&{urlencode(result)}")
 
     async def _restore(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> None:
@@ -177,21 +178,22 @@ class ActivityPage:
             urls = find_earlier_urls(link, history, form["author"])
         await self._links.restore(principal, link.code, Change(**(urls or {})), own_hosts, version=link.version)
 
-    async def _undo(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> bool:
-        """Undo a change as far as possible. Return whether anything was undone, now or earlier."""
+    async def _undo(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> str:
+        """Undo a change as far as possible, and return a key of _RESULTS. It is safe to repeat."""
         link = await self._links.get(principal, form.get("undo", ""))
         change = await find_change(self._links, principal, link.code, form.get("version", ""))
         if change is None:
-            return False
+            return "not_undone"
         history = await self._links.history(principal, link.code, _SEARCHED_CHANGES)
         reversal = plan_reversal(change, link, history, self._now())
         if reversal.is_possible:
             await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
-        return reversal.is_possible or reversal.is_undone
+            return "partly_undone" if reversal.manual_fields else "undone"
+        return "undone" if reversal.is_undone else "not_undone"
 
 
 def _result_message(query: QueryParams) -> str:
-    """Return the message that confirms a button in a row, or an empty string."""
+    """Return the message that reports the result of an action, or an empty string."""
     message, code = _RESULTS.get(query.get("done", "")), query.get("code", "")
     return translate(message, links=f"/{code}") if message and is_link_key(code) else ""
 

@@ -14,6 +14,7 @@ from urlshortener.links.reversal import is_undone, parse_value, values_to_restor
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.list_view import LINKS_ON_A_PAGE
+from urlshortener.web.dashboard.render import may_be_forged
 
 _SEARCHED_CHANGES = 30  # of each link
 _ITEM = re.compile("([0-9]{1,9}),(.+)")
@@ -52,7 +53,7 @@ class Undo:
     @classmethod
     def from_url(cls, request: Request) -> "Undo":
         """Read the URL of the list after an action. If another site has opened it, it may be forged, and is ignored."""
-        if request.headers.get("sec-fetch-site", "same-origin") != "same-origin":
+        if may_be_forged(request):
             return cls()
         return cls.parse(request.query_params.get("done", ""), request.query_params.getlist("undo"))
 

@@ -78,7 +78,7 @@ class ListView:
         If the search text is a short URL at `origin`, it is replaced with its code.
         """
         state, sort, period = (query.get(name, "") for name in ("state", "sort", "period"))
-        text = without_origin(query.get("q", "").replace("\0", " ").strip(), origin)
+        text = code_or_text(query.get("q", "").replace("\0", " ").strip(), origin)
         return cls(
             text[:_MAX_SEARCH_LENGTH],
             query.get("tag", "").strip(),
@@ -183,7 +183,7 @@ def _lower_case_words(text: str) -> Sequence[str]:
     return tuple(word.lower() for word in search_words(text) if word)
 
 
-def without_origin(text: str, origin: str) -> str:
+def code_or_text(text: str, origin: str) -> str:
     """Replace a short URL with its code. Its scheme, subpages and query do not matter.
 
     The list shows a code as `/code`, so the slash is removed from a text in this form.

@@ -16,7 +16,15 @@ from urlshortener.web.dashboard import HOME, PEOPLE
 from urlshortener.web.dashboard.forms import parse_id, read_form
 from urlshortener.web.dashboard.labels import ROLE_DESCRIPTIONS, ROLE_NAMES
 from urlshortener.web.dashboard.link_form import error_messages
-from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render, return_fields, return_url
+from urlshortener.web.dashboard.render import (
+    ask_to_confirm,
+    may_be_forged,
+    reader_zone,
+    redirect,
+    render,
+    return_fields,
+    return_url,
+)
 from urlshortener.web.dashboard.sign_in import INVITATION
 from urlshortener.web.public_url import PublicUrl
 
@@ -38,7 +46,8 @@ class PeoplePages:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show all people, and a form to invite one."""
         query = request.query_params
-        return await self._page(request, principal, {}, saved=query.get("saved", ""), removed=query.get("removed", ""))
+        removed = "" if may_be_forged(request) else query.get("removed", "")
+        return await self._page(request, principal, {}, saved=query.get("saved", ""), removed=removed)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Invite or remove a person, or change their role. With the field `own`, open the invitation at once."""

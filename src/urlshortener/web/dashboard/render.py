@@ -189,6 +189,11 @@ def is_partial(request: Request) -> bool:
     return "hx-request" in request.headers and "hx-boosted" not in request.headers
 
 
+def may_be_forged(request: Request) -> bool:
+    """Whether the browser says that the URL does not come from these pages. It then must not confirm an action."""
+    return request.headers.get("sec-fetch-site", "same-origin") != "same-origin"
+
+
 def page_start(request: Request, parameter: str) -> int:
     """Return the position of the first item to show, from a query parameter; 0 if it is missing or invalid."""
     text = request.query_params.get(parameter, "")
