@@ -501,9 +501,9 @@ async def test_columns_can_have_the_names_that_the_page_shows(
 
 
 async def test_the_new_short_links_can_be_copied_with_or_without_their_titles(browser: httpx.AsyncClient) -> None:
-    page = await check(browser, "url,code,title\nexample.com/a,ant,\nexample.com/b,bee,A bee\n")
+    page = await check(browser, "url,code,title\nexample.com/a,ant,\nexample.com/b,bee,=1+1\n")
     result = await browser.get((await send(browser, _Form(page.text).fields)).headers["Location"])
     assert re.findall(r'data-copy="([^"]*)" hidden>(Copy [^<]+)', result.text) == [
         ("http://s.example/ant\nhttp://s.example/bee", "Copy all short links"),
-        ("\thttp://s.example/ant\nA bee\thttp://s.example/bee", "Copy titles and short links"),
+        ("\thttp://s.example/ant\r\n&#39;=1+1\thttp://s.example/bee", "Copy titles and short links"),
     ]

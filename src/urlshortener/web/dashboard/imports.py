@@ -17,6 +17,8 @@ from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
+from urlshortener.transfer.formulas import escape_formula
+from urlshortener.transfer.spreadsheet import format_rows
 from urlshortener.web.csv_export import csv_file
 from urlshortener.web.dashboard import IMPORT
 from urlshortener.web.dashboard.forms import read_parts
@@ -140,9 +142,11 @@ class ImportPages:
                 request, links, origin, request.url.path, total=min(total, MAX_QR_CODES), now=now
             )
         can_copy_all = total <= PART_ROWS
+        links = await self._links.find_created(principal, state.table_prefix, total if can_copy_all else _SHOWN_ROWS)
         return await render(
             "imported.html",
-            links=await self._links.find_created(principal, state.table_prefix, total if can_copy_all else _SHOWN_ROWS),
+            links=links,
+            titles_and_urls=_titles_and_urls(links, origin) if total <= _SHOWN_ROWS else "",
             total=total,
             can_copy_all=can_copy_all,
             origin=origin,
@@ -249,6 +253,12 @@ async def _read_rows(request: Request, table: LinkTable) -> tuple[dict[int, NewL
     rows = await asyncio.to_thread(lambda: table.first_part().links(reader_zone(request)))
     links = {position: row for position, row in rows.items() if isinstance(row, NewLink)}
     return links, {position: row for position, row in rows.items() if isinstance(row, InvalidRequest)}
+
+
+def _titles_and_urls(links: Sequence[Link], origin: str) -> str:
+    """Return two columns to paste into a spreadsheet, or an empty string if no link has a title."""
+    rows = [(escape_formula(link.title or ""), f"{origin}/{link.code}") for link in links]
+    return format_rows(rows, "\t").rstrip() if any(title for title, _ in rows) else ""
 
 
 async def _form(text: str = "", error: str = "") -> Response:
