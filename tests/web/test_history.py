@@ -106,7 +106,7 @@ async def test_the_page_of_a_link_describes_its_changes(browser: httpx.AsyncClie
     page = await browser.get("/ui/links/cat?tab=history")
     assert "<b>" not in page.text
     assert text_of(page).rpartition("History ")[2].partition(" Keyboard shortcuts")[0] == (
-        "Nov 23, 2026, 11:06 ana@example.org changed the forwarding of tracking parameters "
+        "Nov 23, 2026, 11:06 ana@example.org changed the forwarding of parameters "
         "from “Pass on if the target has none” to “Never pass on”; turned on forwarding to subpages "
         "Show what else ana@example.org has changed Undo "
         "Nov 23, 2026, 11:05 ana@example.org set the note to “never”; changed the tags from “pets” to “cats, pets” "

@@ -61,7 +61,7 @@ async def test_the_documentation_page_lists_all_routes(shortener: httpx.AsyncCli
     assert set(re.findall(r'href="#([^"]+)"', html)) <= anchors
 
 
-async def test_the_api_accepts_every_example_request_in_the_documentation(shortener: httpx.AsyncClient) -> None:
+async def test_every_example_request_in_the_documentation_passes_validation(shortener: httpx.AsyncClient) -> None:
     examples = []
     for section in (await shortener.get("/docs")).text.split("<h3>Responses</h3>"):
         if body := re.search("<h3>Request body</h3>.*?<pre>(.*?)</pre>", section, re.DOTALL):

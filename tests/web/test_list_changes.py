@@ -243,7 +243,7 @@ async def test_a_tag_is_renamed_and_deleted_on_all_its_links(browser: httpx.Asyn
     [
         ({"action": "delete"}, "Select the links that you want to change."),
         ({"action": "add_tag", "code": "dog"}, "Type a tag first."),
-        ({"action": "set_expiry", "end": "", "code": "dog"}, "Choose a date first."),
+        ({"action": "set_expiry", "end": "", "code": "dog"}, "Enter a date or a URL first."),
         ({"action": "delete", "all": "yes"}, "filter must contain at least one field."),
         ({"action": "unknown", "code": "dog"}, "Press the button for the change that you want."),
         ({"action": "delete", "all": "yes", "total": "x" * 99, "code": "dog"}, "filter must contain"),

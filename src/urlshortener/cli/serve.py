@@ -64,7 +64,7 @@ async def _greet(settings: Settings, is_new: bool, listeners: Sequence[Listener]
 
 
 def _variables_for_ui(settings: Settings) -> list[str]:
-    """Return the assignments with which `urlshortener ui` finds this service from another shell. None has a secret."""
+    """Return the environment variables that `urlshortener ui` needs in another shell. Secrets are left out."""
     values = {
         "DATA_DIR": settings.data_dir.resolve(),
         "HOST": settings.host,

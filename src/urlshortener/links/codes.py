@@ -70,7 +70,7 @@ def check_new_code(code: str) -> str:
     if not _CUSTOM.fullmatch(code):
         raise InvalidCode(Message("A code must have 3 to 64 characters. Allowed are A-Z, a-z, 0-9, - and _."))
     if code.lower() in RESERVED:
-        raise InvalidCode(Message("/%(code)s is reserved for the service itself. Choose another name.", code=code))
+        raise InvalidCode(Message("The code %(code)s is reserved for the service. Choose another one.", code=code))
     return code
 
 

@@ -85,7 +85,8 @@ def _schemas(schemas: Mapping[str, Any]) -> dict[str, Any]:
 def _example(schema: Mapping[str, Any], schemas: Mapping[str, Any], *, is_request: bool = False) -> Any:
     """Return the example of a schema. If it has none, build one from the examples of its parts.
 
-    A request has only the required fields and those with an example, because some fields exclude each other.
+    A request example includes only the required fields and those with an example, because some fields are mutually
+    exclusive.
     """
     example_of = partial(_example, schemas=schemas, is_request=is_request)
     schema = schemas.get(_name(schema), schema)

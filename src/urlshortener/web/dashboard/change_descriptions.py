@@ -39,7 +39,7 @@ _NAMES = {
     "starts_at": Message("the start date"),
     "expires_at": Message("the expiry date"),
     "expired_url": Message("the target after expiry"),
-    "forward_query": Message("the forwarding of tracking parameters"),
+    "forward_query": Message("the forwarding of parameters"),
 }
 # Translators: the object in "disabled %(link)s" and similar texts
 _THE_LINK = Message("the link")

@@ -72,8 +72,8 @@ _ACTIONS = {
         Message("Changed the expiry date and “Target after expiry” for %(links)s."),
     ),
     "remove_expired_url": (
-        Message("Clear “Target after expiry” for %(links)s"),
-        Message("Cleared “Target after expiry” for %(links)s."),
+        Message("Remove the target after expiry from %(links)s"),
+        Message("Removed the target after expiry from %(links)s."),
     ),
     "enable": (Message("Enable %(links)s"), Message("Enabled %(links)s.")),
     "disable": (Message("Disable %(links)s"), Message("Disabled %(links)s.")),
@@ -308,7 +308,9 @@ def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
 
 
 def _expiry_action(form: Mapping[str, str]) -> str:
-    """Return the action that saves only the expiry fields that are filled in."""
+    """Return the action that saves only the expiry fields that are filled in. Raises InvalidBody if both are empty."""
+    if not form.get("end") and not form.get("expired_url"):
+        raise InvalidBody(Message("Enter a date or a URL first."))
     if not form.get("expired_url"):
         return "set_end"
     return "set_expiry" if form.get("end") else "set_expired_url"

@@ -149,7 +149,7 @@ document.addEventListener("click", (event) => {
   document.querySelector("#selected span:focus-within > button")?.click();
 });
 
-// On a phone, the fields for the expiry of these links may open below the window.
+// On a phone, the expiry fields may open below the viewport.
 document.addEventListener("toggle", ({ target }) => {
   if (target.matches("#selected .foldable details[open]")) target.closest("#selected").scrollIntoView({ block: "nearest" });
 }, true);
