@@ -162,6 +162,8 @@ async def test_a_message_says_that_a_url_was_not_restored(browser: httpx.AsyncCl
         ("/ui/activity?done=disabled&code=cat", "Disabled /cat."),
         ("/ui/activity?name=admin&revoked", "has been removed"),
         ("/ui/people?removed=anything", "has been removed"),
+        ("/ui/keys?revoked=key+ci", "has been revoked"),
+        ("/ui/activity/undo?name=key+ci&since=2026-01-01&undone=12", "Undid the changes"),
     ],
 )
 async def test_a_link_from_another_site_shows_no_confirmation(

@@ -16,7 +16,15 @@ from urlshortener.web.dashboard import KEYS
 from urlshortener.web.dashboard.forms import parse_id, read_form
 from urlshortener.web.dashboard.labels import ROLE_DESCRIPTIONS
 from urlshortener.web.dashboard.link_form import error_messages, read_end
-from urlshortener.web.dashboard.render import ask_to_confirm, reader_zone, redirect, render, return_fields, return_url
+from urlshortener.web.dashboard.render import (
+    ask_to_confirm,
+    may_be_forged,
+    reader_zone,
+    redirect,
+    render,
+    return_fields,
+    return_url,
+)
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_REVOKED_KEYS = 20
@@ -82,7 +90,7 @@ class KeyPages:
             form={"name": "", "end": "", "role": Role.EDITOR, **form},
             errors=error_messages(error, ("name", "role", "end")),
             secret=secret,
-            revoked=request.query_params.get("revoked", ""),
+            revoked="" if may_be_forged(request) else request.query_params.get("revoked", ""),
             keys=await self._keys.list(principal),
             revoked_keys=await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS),
             roles=ROLE_DESCRIPTIONS,

@@ -22,7 +22,7 @@ from urlshortener.web.dashboard import UNDO
 from urlshortener.web.dashboard.activity import format_change_cursor, parse_change_cursor, read_name
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import parse_count, read_fields, read_form
-from urlshortener.web.dashboard.render import reader_zone, redirect, render, undo_url
+from urlshortener.web.dashboard.render import may_be_forged, reader_zone, redirect, render, undo_url
 from urlshortener.web.public_url import PublicUrl
 
 SKIP = f"{UNDO}/skip"
@@ -119,7 +119,7 @@ class UndoPage:
             return redirect(_url(replace(scope, since=await self._start_of_burst(scope))))
         credentials, zone = await self._credentials.find(principal, scope.author), reader_zone(request)
         skipped_links = await self._links.get_many(principal, scope.skipped)
-        if "undone" in request.query_params:
+        if "undone" in request.query_params and not may_be_forged(request):
             done = _Progress.read(request.query_params.multi_items())
             links = await self._links.get_many(principal, done.review)
             return await render(
