@@ -159,7 +159,7 @@ async def test_a_message_says_that_a_url_was_not_restored(browser: httpx.AsyncCl
 @pytest.mark.parametrize(
     ("url", "message"),
     [
-        ("/ui/activity?done=disabled&code=cat", "Disabled /cat."),
+        ("/ui/activity?done=disable&code=cat", "Disabled /cat."),
         ("/ui/activity?name=admin&revoked", "has been removed"),
         ("/ui/people?removed=anything", "has been removed"),
         ("/ui/keys?revoked=key+ci", "has been revoked"),
@@ -529,7 +529,7 @@ async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(
     second = await browser.get(follow(first, "Earlier changes"))
     repaired = await press(browser, second, "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/good"
-    assert repaired.url == second.url.copy_merge_params({"done": "undone", "code": "cat"})
+    assert repaired.url == second.url.copy_merge_params({"done": "undo", "code": "cat"})
 
 
 async def test_editors_can_restore_earlier_targets(browser: httpx.AsyncClient, people: People) -> None:

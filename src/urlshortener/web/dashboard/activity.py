@@ -24,29 +24,21 @@ from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import find_earlier_urls, plan_reversal
 from urlshortener.links.service import LinkService
-from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity_rows import AccountEntry, ActivityRows, Entry, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
+from urlshortener.web.dashboard.changes import message_of
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.list_view import code_or_text
 from urlshortener.web.dashboard.render import may_be_forged, page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
-from urlshortener.web.translation import translate
 
 _SEARCHED_CHANGES = 30  # of each link, to find out who has set a URL
 _MAX_NAME_LENGTH = 320
 _MAX_SUGGESTED_NAMES = 100
 _MAX_SUGGESTED_BYTES = 80  # of a name, to keep the page small
 _CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
-_RESULTS = {
-    "restored": Message("Restored %(links)s."),
-    "disabled": Message("Disabled %(links)s."),
-    "undone": Message("Undid the change to %(links)s."),
-    "partly_undone": Message("Undid only a part of the change to %(links)s. Check its settings."),
-    "not_undone": Message("Could not undo the change to %(links)s."),
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,8 +99,8 @@ class ActivityPage:
             "activity.html",
             view=view,
             name=name,
-            message=_result_message(result),
-            has_failed=result.get("done") in ("partly_undone", "not_undone"),
+            message=is_link_key(result.get("code", "")) and message_of(result.get("done", ""), "1", [result["code"]]),
+            has_failed=result.get("done") in ("undo_incomplete", "undo_failed"),
             names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
@@ -159,10 +151,10 @@ class ActivityPage:
         form, own_hosts = await read_form(request), self._public_url.own_hosts(request.scope)
         if "restore" in form:
             await self._restore(principal, form, own_hosts)
-            result = {"done": "restored", "code": form["restore"]}
+            result = {"done": "restore", "code": form["restore"]}
         elif "disable" in form:
             await self._links.update(principal, form["disable"], Change(enabled=False), own_hosts)
-            result = {"done": "disabled", "code": form["disable"]}
+            result = {"done": "disable", "code": form["disable"]}
         else:
             result = {"done": await self._undo(principal, form, own_hosts), "code": form["undo"]}
         return redirect(f"{_View.read(request).url()}&{urlencode(result)}")
@@ -179,23 +171,17 @@ class ActivityPage:
         await self._links.restore(principal, link.code, Change(**(urls or {})), own_hosts, version=link.version)
 
     async def _undo(self, principal: Principal, form: Mapping[str, str], own_hosts: OwnHosts) -> str:
-        """Undo a change as far as possible, and return a key of _RESULTS. It is safe to repeat."""
+        """Undo a change as far as possible, and return the result for `message_of`. It is safe to repeat."""
         link = await self._links.get(principal, form.get("undo", ""))
         change = await find_change(self._links, principal, link.code, form.get("version", ""))
         if change is None:
-            return "not_undone"
+            return "undo_failed"
         history = await self._links.history(principal, link.code, _SEARCHED_CHANGES)
         reversal = plan_reversal(change, link, history, self._now())
         if reversal.is_possible:
             await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
-            return "partly_undone" if reversal.manual_fields else "undone"
-        return "undone" if reversal.is_undone else "not_undone"
-
-
-def _result_message(query: QueryParams) -> str:
-    """Return the message that reports the result of an action, or an empty string."""
-    message, code = _RESULTS.get(query.get("done", "")), query.get("code", "")
-    return translate(message, links=f"/{code}") if message and is_link_key(code) else ""
+            return "undo_incomplete" if reversal.manual_fields else "undo"
+        return "undo" if reversal.is_undone else "undo_failed"
 
 
 def _suggested(names: Sequence[str]) -> Sequence[str]:

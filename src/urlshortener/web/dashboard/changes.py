@@ -84,6 +84,7 @@ _ACTIONS = {
 _UNDO_RESULTS = {
     "undo": Message("Undid the change to %(links)s."),
     "undo_partly_failed": Message("Undid the change, except for %(links)s."),
+    "undo_incomplete": Message("Undid only a part of the change to %(links)s. Check its settings."),
     "undo_failed": Message("Could not undo the change to %(links)s."),
 }
 _RESULTS = {action: result for action, (_, result) in _ACTIONS.items()} | _UNDO_RESULTS
