@@ -13,6 +13,7 @@ import tempfile
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any, Never, cast
+from unittest import mock
 
 from aiormq.abc import DeliveredMessage
 from aiormq.exceptions import ChannelInvalidStateError, DeliveryError, PublishError
@@ -162,7 +163,9 @@ class PublisherModel(RuleBasedStateMachine):
         self._start()
 
     def _start(self) -> None:
-        self.spool = _RecordingSpool(self.folder, lambda: 1.79e9 + self.loop.seconds, self.done_events)
+        # Epochs that begin in the same millisecond are sorted by a random suffix, so it must be seeded too.
+        with mock.patch("secrets.token_urlsafe", lambda size: random.randbytes(size).hex()[:16]):
+            self.spool = _RecordingSpool(self.folder, lambda: 1.79e9 + self.loop.seconds, self.done_events)
         self.publisher = _TestPublisher(self.spool, self.stored)
         self.running = self.loop.create_task(self.publisher.run())
         self.loop.settle()
