@@ -287,3 +287,28 @@ async def test_the_form_for_a_similar_link_opens_one_section(
     page = await browser.get("/ui?like=cat")
     assert ("Valid until: Jan 15, 2030" in text_of(page)) == bool(query), "a closed section must not hide the date"
     assert re.findall(r"<details[^>]* open>\s*<summary>([^<]*)", page.text) == [opened]
+
+
+async def test_forwarding_can_be_chosen_for_a_new_link(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat", forward_query="never", forward_path="on")
+    await shorten(browser, "https://example.com/", code="dog")
+    cat, dog = await links.service.get(ADMIN, "cat"), await links.service.get(ADMIN, "dog")
+    assert (cat.forward_query, cat.forward_path) == ("never", True)
+    assert (dog.forward_query, dog.forward_path) == ("if_none", False)
+
+
+@pytest.mark.parametrize(
+    ("fields", "shown"),
+    [
+        ({"forward_query": "merge"}, 'value="merge" selected'),
+        ({"forward_path": "on"}, 'name="forward_path" type="checkbox" checked'),
+    ],
+)
+async def test_forwarding_is_kept_for_a_similar_link_and_after_an_error(
+    browser: httpx.AsyncClient, fields: dict[str, str], shown: str
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat", **fields)
+    failed = await browser.post("/ui", data={"url": "https://example.com/", "code": "cat", **fields})
+    for page in (failed, await browser.get("/ui?like=cat")):
+        assert shown in page.text
+        assert "<details open>" in page.text

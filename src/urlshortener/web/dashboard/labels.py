@@ -10,6 +10,7 @@ from urlshortener.analytics.locations import UNKNOWN
 from urlshortener.analytics.sources import DIRECT, QR_CODE
 from urlshortener.analytics.user_agents import OTHER
 from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
+from urlshortener.links.link import IF_NONE, MERGE, NEVER
 from urlshortener.links.url_parameters import raw_utm_parameters, replace_parameters
 from urlshortener.messages import Message
 from urlshortener.principal import Role
@@ -32,6 +33,12 @@ ROLE_DESCRIPTIONS = {
     Role.EDITOR: Message("Editor: manage all links"),
     Role.VIEWER: Message("Viewer: read only"),
     Role.ADMIN: Message("Admin: also manage people and keys"),
+}
+
+FORWARD_QUERY_LABELS = {
+    IF_NONE: Message("Pass on if the target has none"),
+    MERGE: Message("Always pass on"),
+    NEVER: Message("Never pass on"),
 }
 
 DIMENSION_NAMES = {

@@ -8,7 +8,7 @@ from typing import Any
 
 from urlshortener.errors import InvalidBody, InvalidCode, InvalidRequest
 from urlshortener.links.codes import check_new_code
-from urlshortener.links.link import IF_NONE, MERGE, NEVER, Change, Link
+from urlshortener.links.link import Change, Link
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
@@ -38,11 +38,6 @@ _LABELS = {
 }
 _TAG_CHECKBOXES = {"campaign_tag": "utm_campaign", "source_tag": "utm_source"}  # each turns a parameter into a tag
 
-FORWARD_QUERY_LABELS = {
-    IF_NONE: Message("Pass on if the target has none"),
-    MERGE: Message("Always pass on"),
-    NEVER: Message("Never pass on"),
-}
 NEW_LINK_FIELDS = (
     "url",
     "code",
@@ -52,6 +47,8 @@ NEW_LINK_FIELDS = (
     "expires_at",
     "expires_at_time",
     "expired_url",
+    "forward_query",
+    "forward_path",
     "reuse",
     *_TAG_CHECKBOXES,
     *PARAMETERS,
@@ -88,6 +85,8 @@ def read_new_link(form: Mapping[str, str], renamed: Mapping[str, str]) -> NewLin
         tags=_tags_of(form, renamed),
         expires_at=read_time(form, "expires_at"),
         expired_url=with_scheme(form.get("expired_url", "")) or None,
+        forward_query=form.get("forward_query") or None,
+        forward_path=bool(form.get("forward_path")),
         reuse=bool(form.get("reuse")),
     )
 
@@ -132,7 +131,7 @@ def target_of(form: Mapping[str, str]) -> str:
 
 
 def similar_link_form(link: Link, renamed: Mapping[str, str], zone: tzinfo, now: datetime) -> dict[str, str]:
-    """The fields of the form for a new link with the same target, campaign parameters, title, tags, note and expiry.
+    """The fields of the form for a new link with the same settings, except the start date and the state.
 
     The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters. A
     title that names the source is left out, because the new link usually has a different source. For `renamed`, see
@@ -147,6 +146,7 @@ def similar_link_form(link: Link, renamed: Mapping[str, str], zone: tzinfo, now:
         "url": url,
         **time_fields("expires_at", end, zone),
         "expired_url": (end and link.expired_url) or "",
+        **_forwarding_fields(link),
         "title": "" if source and _has_word(title, source) else title,
         "note": " ".join((link.note or "").splitlines()),
         "tags": ", ".join(tag for tag in link.tags if tag not in (campaign_tag, source_tag)),
@@ -193,9 +193,12 @@ def _settings_fields(link: Link, zone: tzinfo, url: str, parameters: Mapping[str
         **time_fields("starts_at", link.starts_at, zone),
         **time_fields("expires_at", link.expires_at, zone),
         "expired_url": link.expired_url or "",
-        "forward_query": link.forward_query,
-        "forward_path": "on" if link.forward_path else "",
+        **_forwarding_fields(link),
     }
+
+
+def _forwarding_fields(link: Link) -> dict[str, str]:
+    return {"forward_query": link.forward_query, "forward_path": "on" if link.forward_path else ""}
 
 
 def read_changes(form: Mapping[str, str], link: Link) -> Change:

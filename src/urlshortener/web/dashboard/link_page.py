@@ -30,7 +30,6 @@ from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
 from urlshortener.web.dashboard.downloads import download_clicks
 from urlshortener.web.dashboard.forms import parse_count, read_form
 from urlshortener.web.dashboard.link_form import (
-    FORWARD_QUERY_LABELS,
     edited_settings,
     error_messages,
     has_past_end,
@@ -215,7 +214,6 @@ class LinkPages:
             "is_saved": "saved" in request.query_params,
             "parameters": PARAMETERS,
             "has_campaign": any(form.get(name) or form.get(f"shown_{name}") for name in PARAMETERS),
-            "forward_query": FORWARD_QUERY_LABELS,
         }
         return await self._render(request, principal, link, history, "settings", **values)
 

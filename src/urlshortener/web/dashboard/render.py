@@ -31,6 +31,7 @@ from urlshortener.web.dashboard import ACTIVITY, TAGS, UNDO
 from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, YESTERDAY, calendar_periods, format_start_of_day
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
+    FORWARD_QUERY_LABELS,
     ROLE_NAMES,
     author_name,
     country_flag,
@@ -284,6 +285,7 @@ _TEMPLATES.globals |= {
     "max_tag_length": MAX_TAG_LENGTH,
     "languages": LANGUAGES,
     "dimension_names": DIMENSION_NAMES,
+    "forward_query_labels": FORWARD_QUERY_LABELS,
     "role_names": ROLE_NAMES,
     "country_flag": country_flag,
     "value_icon": value_icon,
