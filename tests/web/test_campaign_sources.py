@@ -131,3 +131,13 @@ async def test_the_page_of_a_campaign_leads_to_its_links_without_the_tag(
     found = await browser.get(follow(await browser.get("/ui/tags/sale"), "Search for links with this UTM campaign"))
     assert "untagged" in found.text and "unrelated" not in found.text
     assert "this UTM campaign" not in (await browser.get("/ui/tags/shop")).text
+
+
+@pytest.mark.parametrize(("query", "is_explained"), [("utm_source=radio", True), ("utm_medium=print", False)])
+async def test_referrers_are_explained_only_beside_campaign_sources(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, query: str, is_explained: bool
+) -> None:
+    await create_clicked_links(browser, stats, clock, {query: 1})
+    page = text_of(await browser.get("/ui/clicks"))
+    assert "Referrer" in page
+    assert ("the site that visitors came from" in page) == is_explained

@@ -67,7 +67,7 @@ async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: 
     renamed = await campaign.post(action, data=hidden_fields(question), follow_redirects=True)
     assert renamed.url.path == "/ui/tags/easter" and "Renamed the tag on 2 links." in text_of(renamed)
     assert figures(renamed)["Clicks by people"] == "27"
-    assert "easter 2 links 0 pets 1 link 0 Edit New clicks are added" in text_of(await campaign.get("/ui/tags"))
+    assert "easter 2 links 0 pets 1 link 0 Edit About these numbers" in text_of(await campaign.get("/ui/tags"))
 
 
 async def test_deleting_a_tag_on_its_page_leads_to_the_remaining_tags(campaign: httpx.AsyncClient) -> None:
