@@ -76,6 +76,10 @@ _AllLinks = Annotated[str, Depends(_all_links)]
 _Codes = Annotated[list[str] | None, Query(max_length=100, description="Only these links, in this order.")]
 _FirstDay = Annotated[date | None, Query(description="First day. Default: 30 days before the end.")]
 _EndDay = Annotated[date | None, Query(description="The day after the last day. Default: tomorrow.")]
+_FirstDayOrAllTime = Annotated[
+    date | None,
+    Query(description="First day. Without start and end, all clicks are counted. With only end: 30 days before it."),
+]
 _By = Annotated[Dimension, Query(description="What to break the clicks down by.")]
 
 
@@ -102,7 +106,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         limit: Annotated[int, Query(ge=1, le=100, description="The maximum number of links.")] = 20,
         offset: Annotated[int, Query(ge=0, le=1_000_000_000, description="How many links to skip.")] = 0,
         code: _Codes = None,
-        start: _FirstDay = None,
+        start: _FirstDayOrAllTime = None,
         end: _EndDay = None,
     ) -> LinkAnalyticsPage:
         """List links, those with the most clicks first.
@@ -141,7 +145,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         return Breakdown.of(by, await analytics.breakdown(all_links, analytics.calendar.period(start, end)))
 
     @router.get("/{code}", responses=problems(401, 404, 422, 503))
-    async def get_analytics(code: str, start: _FirstDay = None, end: _EndDay = None) -> LinkAnalytics:
+    async def get_analytics(code: str, start: _FirstDayOrAllTime = None, end: _EndDay = None) -> LinkAnalytics:
         """Get the counts of a link.
 
         With start or end, only clicks in that period are counted. A period consists of whole days in the time zone of
