@@ -320,6 +320,22 @@ def test_the_row_keeps_the_focus_after_an_action_at_the_top_of_the_page(chromium
         expect(page.get_by_role("listitem").filter(has_text=code)).to_be_focused()
 
 
+def test_an_action_keeps_only_edited_sections_of_the_form_open(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 1)
+        rows.get_by_role("checkbox").check()
+        page.get_by_role("button", name="Disable").click()
+        expect(page.get_by_text(re.compile("^Disabled /"))).to_be_visible()
+        expect(page.locator(".htmx-settling")).to_have_count(0)
+        expect(page.locator(".shorten [open]")).to_have_count(0)
+        page.get_by_text("Subpages, parameters").click()
+        page.get_by_label("Parameters added").select_option("never")
+        page.get_by_role("button", name="Undo").click()
+        expect(page.get_by_text(re.compile("^Undid the change"))).to_be_visible()
+        expect(page.locator(".shorten [open] > summary")).to_have_text("Subpages, parameters")
+        expect(page.get_by_label("Parameters added")).to_have_value("never")
+
+
 @pytest.mark.parametrize("has_scripts", [True, False])
 def test_undo_enables_only_the_links_that_were_just_disabled(
     chromium: Browser, system: System, has_scripts: bool

@@ -27,7 +27,7 @@ from urlshortener.web.trusted_proxies import TrustedProxies
 
 async def test_a_remembered_campaign_replaces_all_parameters(browser: httpx.AsyncClient) -> None:
     page = await shorten(browser, "https://example.com/", utm_source="ads", utm_term="shoes", fill="utm_source=news")
-    assert "will lead to https://example.com/?utm_source=news Shorten" in text_of(page)
+    assert "<b data-target>https://example.com/?utm_source=news</b>" in page.text
 
 
 async def test_a_new_link_is_shown_with_its_short_url(browser: httpx.AsyncClient, links: Links) -> None:

@@ -295,6 +295,9 @@ async def test_forwarding_can_be_chosen_for_a_new_link(browser: httpx.AsyncClien
     cat, dog = await links.service.get(ADMIN, "cat"), await links.service.get(ADMIN, "dog")
     assert (cat.forward_query, cat.forward_path) == ("never", True)
     assert (dog.forward_query, dog.forward_path) == ("if_none", False)
+    for path in ("/ui?created=", "/ui/links/"):
+        assert "Also forwards to subpages" in text_of(await browser.get(f"{path}cat"))
+        assert "Also forwards to subpages" not in text_of(await browser.get(f"{path}dog"))
 
 
 @pytest.mark.parametrize(
@@ -311,4 +314,4 @@ async def test_forwarding_is_kept_for_a_similar_link_and_after_an_error(
     failed = await browser.post("/ui", data={"url": "https://example.com/", "code": "cat", **fields})
     for page in (failed, await browser.get("/ui?like=cat")):
         assert shown in page.text
-        assert "<details open>" in page.text
+        assert '<details class="forwarding" open>' in page.text
