@@ -323,7 +323,7 @@ def test_the_row_keeps_the_focus_after_an_action_at_the_top_of_the_page(chromium
 def test_an_action_keeps_only_edited_sections_of_the_form_open(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 1)
-        rows.get_by_role("checkbox").check()
+        rows.first.get_by_role("checkbox").check()
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_text(re.compile("^Disabled /"))).to_be_visible()
         expect(page.locator(".htmx-settling")).to_have_count(0)
