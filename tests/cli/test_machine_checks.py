@@ -109,6 +109,25 @@ async def test_public_url_must_lead_to_the_service(running: System, data: Path, 
     assert _has(await _check("https://s.invalid", data), Level.ERROR, "cannot resolve its host name")
 
 
+@pytest.mark.parametrize(
+    ("url", "notes"),
+    [
+        ("http://127.0.0.1:9", ["short links work only on this machine"]),
+        ("https://localhost:9", ["short links work only on this machine"]),
+        ("http://s.invalid", ["does not use HTTPS, so passwords and API keys are sent unencrypted"]),
+        ("https://s.invalid", []),
+    ],
+)
+async def test_a_local_or_unencrypted_public_url_is_reported(tmp_path: Path, url: str, notes: list[str]) -> None:
+    assert [finding.description for finding in await _check(url, tmp_path) if finding.level is Level.NOTE] == notes
+
+
+async def test_doctor_reports_whether_the_service_answers(running: System, tmp_path: Path) -> None:
+    assert f"ok     service: answers at {running.shortener}" in running.shortener_process.ask("doctor").stdout
+    findings = await doctor.examine(Settings.read({"DATA_DIR": str(tmp_path), "SHORTENER_PORT": "9"}))
+    assert _has(findings, Level.NOTE, "service: does not answer at http://127.0.0.1:9")
+
+
 async def test_a_server_that_does_not_answer_is_reported_in_time(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(public_url_check, "_MAX_SECONDS", 0.2)
     async with await asyncio.start_server(lambda *_: None, "127.0.0.1", 0) as server:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from urlshortener.analytics.repository import Gap
 from urlshortener.bootstrap import backends, move
 from urlshortener.cli.reconcile import find_gaps
+from urlshortener.cli.ui import local_url, service_answers
 from urlshortener.events.spool import diagnostics as spool_diagnostics
 from urlshortener.findings import MISSING_CLICKS, Finding, error, format_size, note, ok
 from urlshortener.messages import Message, plural
@@ -33,6 +34,17 @@ async def check_names(_: Settings) -> list[Finding]:
         )
         for name, meant in find_misspelled(os.environ).items()
     ]
+
+
+async def check_service(settings: Settings) -> list[Finding]:
+    """Check that `urlshortener run` answers. Report nothing with a broker, because the services may run elsewhere."""
+    if settings.events_url.scheme != "in-process":
+        return []
+    url = local_url(settings, settings.shortener_port)
+    if await service_answers(url):
+        return [ok("service", f"answers at {url}")]
+    advice = "Start it with `urlshortener run`. If it is running, run `doctor` with the same environment variables."
+    return [note("service", f"does not answer at {url}", advice)]
 
 
 async def check_links(settings: Settings) -> list[Finding]:
@@ -143,7 +155,7 @@ def _check_read_host(host: "DatabaseHost") -> Finding:
 async def check_events(settings: Settings) -> list[Finding]:
     """Check the hosts in EVENTS_URL, and the queue."""
     if settings.events_url.scheme == "in-process":
-        return [ok(Message("events"), Message("this process counts the clicks itself, without a broker"))]
+        return [ok(Message("events"), Message("the service counts the clicks itself, without a broker"))]
     hosts = await backends.inspect_brokers(settings)
     working = [host for host in hosts if not host.away and not host.difference]
     findings = []

@@ -16,6 +16,7 @@ from urlshortener.clock import utc_now
 from urlshortener.errors import Unavailable
 from urlshortener.findings import Finding, error, note, ok
 from urlshortener.links.link import Link
+from urlshortener.links.own_hosts import is_loopback
 from urlshortener.links.selection import ACTIVE, LinkFilter
 from urlshortener.messages import Message
 from urlshortener.settings import Settings
@@ -45,11 +46,26 @@ async def check_public_url(settings: Settings) -> list[Finding]:
         )
         return [note("PUBLIC_URL", description, advice)]
     subject = f"PUBLIC_URL {url}"
+    return [*await _check_answer(subject, settings), *_check_address(subject, url)]
+
+
+def _check_address(subject: str, url: str) -> list[Finding]:
+    """Report an address that is not suitable for visitors, even if it works here."""
+    if is_loopback(url):
+        advice = Message("Before you share links, set PUBLIC_URL to the public address of the service.")
+        return [note(subject, Message("short links work only on this machine"), advice)]
+    if urlsplit(url).scheme == "http":
+        advice = Message("Put a proxy with HTTPS in front of the service. See docs/one-server.md.")
+        return [note(subject, Message("does not use HTTPS, so passwords and API keys are sent unencrypted"), advice)]
+    return []
+
+
+async def _check_answer(subject: str, settings: Settings) -> list[Finding]:
     link = await _newest_link(settings)
     try:
         async with asyncio.timeout(_MAX_SECONDS):
             # The preview of a link is not counted.
-            answer = await _get(url, f"/{quote(link.code)}+" if link else "/")
+            answer = await _get(settings.public_url, f"/{quote(link.code)}+" if link else "/")
     except (OSError, ValueError) as problem:
         return [_explain_failure(subject, problem, in_cluster=settings.links_url.scheme != "sqlite")]
     return [_compare(subject, answer, link), *_check_certificate(subject, answer), *_check_date(subject, answer)]
@@ -120,7 +136,8 @@ def _explain_failure(subject: str, problem: Exception, *, in_cluster: bool) -> F
     if in_cluster:  # where network policies usually forbid this connection
         return note(subject, Message("cannot be checked from here: %(reason)s", reason=reason))
     advice = Message(
-        "Start the proxy, and open its port in the firewall. Some machines cannot reach their own public address."
+        "Start the service and its proxy, if it has one. Open the port in the firewall. "
+        "Some machines cannot reach their own public address."
     )
     return error(subject, Message("does not answer: %(reason)s", reason=reason), advice)
 

@@ -29,7 +29,7 @@ async def run(settings: Settings, arguments: argparse.Namespace) -> int:
 async def find_dashboard(settings: Settings) -> str:
     """Return the URL of the service with the dashboard. Raises ConfigError if it does not run with these settings."""
     url = settings.public_url or _dashboard_url(settings)
-    if not settings.public_url and not await asyncio.to_thread(_answers, url):
+    if not settings.public_url and not await service_answers(url):
         raise ConfigError(
             f"No service answers at {url}. Start it, or set HOST and the ports to the same values as for the service."
         )
@@ -65,6 +65,11 @@ def _dashboard_url(settings: Settings) -> str:
     """Return the URL of the service that has the dashboard. If there is a broker, this is analytics-service."""
     is_one_process = settings.events_url.scheme == "in-process"
     return local_url(settings, settings.shortener_port if is_one_process else settings.analytics_port)
+
+
+async def service_answers(url: str) -> bool:
+    """Return whether a service at this local URL passes its health check within a few seconds."""
+    return await asyncio.to_thread(_answers, url)
 
 
 def _answers(url: str) -> bool:
