@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.pages import created_code, found, save, shorten, text_of
+from tests.web.pages import created_code, follow, found, save, shorten, text_of
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.link_clicks import LinkClicks
@@ -136,8 +136,7 @@ async def test_the_next_page_keeps_filters_and_order(browser: httpx.AsyncClient,
     for sort, last in (("created", "link0"), ("changed", "link0"), ("clicks", "link0"), ("last_click", "link0")):
         first = await browser.get("/ui", params={"tag": "mail", "q": "example", "state": "active", "sort": sort})
         assert "26 links" in text_of(first)
-        (address,) = re.findall(r'href="(/ui\?[^"]*after=[^"]*)"', first.text)
-        second = await browser.get(html.unescape(address))
+        second = await browser.get(follow(first, "(?:Older|More) links"))
         assert re.findall(r'href="/ui/links/(\w+)"', second.text) == [last]
         assert "26 links" in text_of(second)
 

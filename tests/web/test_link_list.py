@@ -488,3 +488,19 @@ async def test_the_heading_of_recent_clicks_leads_only_to_a_ranking_of_the_same_
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat", tags="pets")
     assert re.findall('<a class="trend" href="([^"]*)"', (await browser.get(f"/ui?{query}")).text) == urls
+
+
+@pytest.mark.parametrize("filters", ["", "&tag=sale", "&q=example", "&state=active"])
+async def test_the_list_by_clicks_can_skip_to_the_links_without_clicks(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock, filters: str
+) -> None:
+    codes = [f"link{number}" for number in range(28)]
+    for code in codes:
+        await shorten(browser, "https://example.com/", code=code, tags="sale")
+    totals = LinkClicks(sessions._database)
+    await totals.save([LinkStats(code, 1, 0, 1, clock.at) for code in codes[2:]])
+    await totals.save([LinkStats("link0", 5, 5, 1, clock.at)])  # only bots
+    url = follow(await browser.get(f"/ui?sort=clicks{filters}"), "Skip to the links without clicks")
+    assert await found(browser, **httpx.URL(url).params) == ["link1", "link0"]
+    await totals.save([LinkStats(code, 6, 5, 1, clock.at) for code in codes[:2]])
+    assert "There are no links without clicks in this list." in text_of(await browser.get(url))

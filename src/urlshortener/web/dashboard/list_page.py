@@ -219,8 +219,7 @@ class ListPages:
     ) -> Response:
         origin = self._public_url.of(request.scope)
         view = ListView.read(request.query_params, origin, reader_zone(request))
-        after = parse_cursor(view.after, view.sort) if view.after else None
-        page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.sort)
+        page = await self._links.list(principal, LINKS_ON_A_PAGE, view.cursor, view.selection, view.sort)
         total, counts = await asyncio.gather(
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),

@@ -26,13 +26,16 @@ from urlshortener.links.selection import (
     LAST_CLICK,
     SCHEDULED,
     LinkFilter,
+    PageCursor,
     search_words,
 )
 from urlshortener.links.target_url import normalise_domain
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
+from urlshortener.web.page_cursor import parse_cursor
 
 LINKS_ON_A_PAGE = 25  # also the most that can be selected
+_CLICKED = "clicked"  # a value of `after` that skips all links with clicks
 _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
@@ -137,6 +140,18 @@ class ListView:
             created_after=self._midnight(self.since),
             created_before=self._midnight(self.until and self.until + timedelta(days=1)),
         )
+
+    @property
+    def cursor(self) -> PageCursor | None:
+        """The position after which this page begins. Raises InvalidParameter."""
+        if (self.sort, self.after) == (CLICKS, _CLICKED):
+            return PageCursor(1, "")  # after the last link with one click
+        return parse_cursor(self.after, self.sort) if self.after else None
+
+    @property
+    def url_without_clicks(self) -> str:
+        """The URL of the end of the list by clicks, beginning with the first link that has none."""
+        return self.url(sort=CLICKS, after=_CLICKED)
 
     def _midnight(self, day: date | None) -> datetime | None:
         return None if day is None else datetime.combine(day, time(), self.zone)
