@@ -6,6 +6,7 @@ import shlex
 from datetime import timedelta
 
 import httpx
+import pytest
 
 from tests.web.conftest import API_KEY, Clock
 from tests.web.pages import shorten, text_of
@@ -74,3 +75,45 @@ async def test_the_examples_change_a_link_and_read_its_clicks(
 async def test_usual_expiry_dates_are_suggested(browser: httpx.AsyncClient, clock: Clock) -> None:
     day = clock().date() + timedelta(days=90)
     assert f'<option value="{day}" label="In 90 days">' in (await browser.get("/ui/keys")).text
+
+
+async def replacement_form(browser: httpx.AsyncClient, name: str) -> dict[str, str]:
+    """Press "Replace" for a key, and return the fields of the form."""
+    [url] = re.findall(f'href="([^"]+)" aria-label="Replace {re.escape(name)}"', (await browser.get("/ui/keys")).text)
+    page = await browser.get(url)
+    [role] = re.findall(r'value="(\w+)" selected', page.text)
+    return dict(re.findall(r'name="(name|end|replaces)"[^>]* value="([^"]*)"', page.text), role=role)
+
+
+async def test_a_key_is_replaced_by_one_with_the_same_role_and_lifetime(
+    browser: httpx.AsyncClient, clock: Clock
+) -> None:
+    await browser.post("/ui/keys", data={"name": "ci", "role": "viewer", "end": "2026-12-03"})
+    clock.advance(days=2)
+    form = await replacement_form(browser, "ci")
+    assert (form["name"], form["role"], form["end"]) == ("ci (2)", "viewer", "2026-12-05")
+    failed = await browser.post("/ui/keys", data={**form, "name": "ci"})
+    assert "a replacement for the key “ci”" in text_of(failed)
+    created = await browser.post("/ui/keys", data=form)
+    assert 'name="replaces"' not in created.text
+    [old] = re.findall('name="revoke" value="([^"]*)">Revoke the old key', created.text)
+    assert "Revoke the key “ci …" in text_of(await browser.post("/ui/keys", data={"revoke": old}))
+
+
+@pytest.mark.parametrize(
+    ("names", "suggested"),
+    [(["ci (9)"], "ci (10)"), (["ci", "ci (2)"], "ci (3)"), (["a" * 64], "a" * 60 + " (2)")],
+)
+async def test_a_replacement_gets_an_unused_name(browser: httpx.AsyncClient, names: list[str], suggested: str) -> None:
+    for name in names:
+        await browser.post("/ui/keys", data={"name": name, "role": "editor"})
+    form = await replacement_form(browser, names[0])
+    assert (form["name"], form["end"]) == (suggested, "")
+
+
+async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncClient, clock: Clock) -> None:
+    await browser.post("/ui/keys", data={"name": "ci", "role": "viewer", "end": "2026-11-23"})
+    clock.advance(days=1)
+    form = await replacement_form(browser, "ci")
+    for page in (await browser.get(f"/ui/keys?replaces={form['replaces']}"), await browser.post("/ui/keys", data=form)):
+        assert "ci (2)" in page.text and "The old key" not in page.text

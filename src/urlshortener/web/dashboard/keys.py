@@ -1,14 +1,16 @@
-"""The page on which admins create and revoke API keys."""
+"""The page on which admins create, replace and revoke API keys."""
 
+import re
 import shlex
-from collections.abc import Callable, Mapping
-from datetime import datetime, timedelta
+from collections.abc import Callable, Collection, Mapping
+from datetime import date, datetime, timedelta
+from itertools import count
 from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.api_keys import MAX_NAME_LENGTH, ApiKey, ApiKeys
 from urlshortener.errors import InvalidRequest
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
@@ -29,6 +31,7 @@ from urlshortener.web.public_url import PublicUrl
 
 _MAX_REVOKED_KEYS = 20
 _SUGGESTED_LIFETIME_DAYS = (30, 90, 365)
+_NUMBERED_NAME = re.compile(r"(.+) \(([0-9]{1,6})\)")
 
 
 class KeyPages:
@@ -40,21 +43,22 @@ class KeyPages:
         self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show all keys, and a form to create one."""
-        return await self._page(request, principal, {})
+        """Show all keys, and a form to create one. With the id of a key in `replaces`, copy that key's settings."""
+        return await self._page(request, principal, {}, replaces=request.query_params.get("replaces", ""))
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Create or revoke a key."""
         form = await read_form(request)
         if "revoke" in form:
             return await self._revoke(principal, form)
+        replaces = form.get("replaces", "")
         try:
             role = Role(form["role"]) if form.get("role") in ROLE_DESCRIPTIONS else Role.VIEWER
             end = read_end(form["end"], reader_zone(request)) if form.get("end") else None
             _, secret = await self._keys.create(principal, form.get("name", ""), role, end)
         except InvalidRequest as error:
-            return await self._page(request, principal, form, error=error)
-        return await self._page(request, principal, {}, secret=secret, role=role)
+            return await self._page(request, principal, form, replaces=replaces, error=error)
+        return await self._page(request, principal, {}, replaces=replaces, secret=secret, role=role)
 
     async def _revoke(self, principal: Principal, form: Mapping[str, str]) -> Response:
         """Revoke a key after a confirmation. Then return to the page that sent the form."""
@@ -79,20 +83,27 @@ class KeyPages:
         principal: Principal,
         form: Mapping[str, str],
         *,
+        replaces: str,  # the id of a key, or an empty string
         secret: str = "",
         role: Role = Role.EDITOR,  # of the key in `secret`
         error: InvalidRequest | None = None,
     ) -> Response:
         origin, today = self._public_url.of(request.scope), self._now().astimezone(reader_zone(request)).date()
         key = secret or "KEY"
+        keys = await self._keys.list(principal)
+        revoked_keys = await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS)
+        replaced = next((old for old in keys if str(old.id) == replaces), None)
+        if replaced and not (form or secret):
+            form = _replacement_form(replaced, {old.name for old in (*keys, *revoked_keys)}, today)
         return await render(
             "keys.html",
             form={"name": "", "end": "", "role": Role.EDITOR, **form},
             errors=error_messages(error, ("name", "role", "end")),
             secret=secret,
             revoked="" if may_be_forged(request) else request.query_params.get("revoked", ""),
-            keys=await self._keys.list(principal),
-            revoked_keys=await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS),
+            keys=keys,
+            revoked_keys=revoked_keys,
+            replaced=replaced,
             roles=ROLE_DESCRIPTIONS,
             today=today,
             suggested_dates={days: today + timedelta(days=days) for days in _SUGGESTED_LIFETIME_DAYS},
@@ -105,6 +116,15 @@ class KeyPages:
             zone=reader_zone(request),
             now=self._now(),
         )
+
+
+def _replacement_form(key: ApiKey, used_names: Collection[str], today: date) -> dict[str, str]:
+    """Return the fields for a key with the same role and lifetime. Its name is numbered: `ci (2)`."""
+    stem, number = (match[1], int(match[2])) if (match := _NUMBERED_NAME.fullmatch(key.name)) else (key.name, 1)
+    suffixes = (f" ({later})" for later in count(number + 1))
+    names = (stem[: MAX_NAME_LENGTH - len(suffix)].rstrip() + suffix for suffix in suffixes)
+    end = str(today + min(key.expires_at - key.created_at, date.max - today)) if key.expires_at else ""
+    return {"name": next(name for name in names if name not in used_names), "role": key.role, "end": end}
 
 
 def _example(origin: str, secret: str, role: Role) -> str:
