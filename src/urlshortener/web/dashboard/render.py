@@ -13,6 +13,7 @@ from importlib import resources
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from rjsmin import jsmin  # type: ignore[import-untyped]
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Route
@@ -66,7 +67,6 @@ _TYPES = {
     "values.svg": "image/svg+xml",
 }
 _OMITTED = {
-    "script.js": rb"(?m)^ *// .*\n| // .*|^\s+",  # comments, indentation and empty lines
     "style.css": rb'/\*.*?\*/|(?<=[{};:,\n])\s+(?!["\s])|;?\s+(?=})| (?={)',  # comments and needless spaces
     "values.svg": rb"<!--.*?-->|\n",
 }
@@ -75,6 +75,8 @@ _OMITTED = {
 def _read_static_file(name: str) -> bytes:
     """Read a file without its comments and needless spaces, which would add to the size of a first visit."""
     content = resources.files(__package__).joinpath("static", name).read_bytes()
+    if name == "script.js":
+        return bytes(jsmin(content))
     return re.sub(_OMITTED[name], b"", content) if name in _OMITTED else content
 
 

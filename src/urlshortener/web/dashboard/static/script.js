@@ -1,6 +1,7 @@
 "use strict";
 
 // Makes the pages more convenient. Everything except copying works without this script.
+// Do not nest template literals: the minifier (rjsmin) does not support that.
 
 // The page contains the texts of this script in the language of the reader, see layout.html.
 const texts = () => document.getElementById("texts").dataset;
