@@ -42,7 +42,8 @@ async def check_service(settings: Settings) -> list[Finding]:
         return []
     url = local_url(settings, settings.shortener_port)
     if await service_answers(url):
-        return [ok("service", f"answers at {url}")]
+        advice = "The other checks use the environment variables of this shell, which may differ from the service's."
+        return [ok("service", f"answers at {url}", advice)]
     advice = "Start it with `urlshortener run`. If it is running, run `doctor` with the same environment variables."
     return [note("service", f"does not answer at {url}", advice)]
 
