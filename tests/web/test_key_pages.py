@@ -93,9 +93,9 @@ async def test_a_key_is_replaced_by_one_with_the_same_role_and_lifetime(
     form = await replacement_form(browser, "ci")
     assert (form["name"], form["role"], form["end"]) == ("ci (2)", "viewer", "2026-12-05")
     failed = await browser.post("/ui/keys", data={**form, "name": "ci"})
-    assert "a replacement for the key “ci”" in text_of(failed)
+    assert "a replacement for the key “ci”. The old key keeps working" in text_of(failed)
     created = await browser.post("/ui/keys", data=form)
-    assert 'name="replaces"' not in created.text
+    assert "The old key still works" in created.text and 'name="replaces"' not in created.text
     [old] = re.findall('name="revoke" value="([^"]*)">Revoke the old key', created.text)
     assert "Revoke the key “ci …" in text_of(await browser.post("/ui/keys", data={"revoke": old}))
 
@@ -109,6 +109,14 @@ async def test_a_replacement_gets_an_unused_name(browser: httpx.AsyncClient, nam
         await browser.post("/ui/keys", data={"name": name, "role": "editor"})
     form = await replacement_form(browser, names[0])
     assert (form["name"], form["end"]) == (suggested, "")
+
+
+async def test_a_replacement_does_not_get_the_name_of_a_revoked_key(browser: httpx.AsyncClient) -> None:
+    created = await browser.post("/ui/keys", data={"name": "ci (2)", "role": "editor"})
+    [key] = re.findall('name="revoke" value="([^"]*)"', created.text)
+    await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"})
+    await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
+    assert (await replacement_form(browser, "ci"))["name"] == "ci (3)"
 
 
 async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncClient, clock: Clock) -> None:

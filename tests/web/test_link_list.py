@@ -497,6 +497,9 @@ async def test_the_list_by_clicks_can_skip_to_the_links_without_clicks(
     codes = [f"link{number}" for number in range(28)]
     for code in codes:
         await shorten(browser, "https://example.com/", code=code, tags="sale")
+    if filters:  # this link matches none of them
+        await shorten(browser, "https://other.test/", code="other")
+        await change(browser, action="disable", code="other")
     totals = LinkClicks(sessions._database)
     await totals.save([LinkStats(code, 1, 0, 1, clock.at) for code in codes[2:]])
     await totals.save([LinkStats("link0", 5, 5, 1, clock.at)])  # only bots

@@ -59,7 +59,7 @@ async def examine(settings: Settings, code: str | None = None) -> list[Finding]:
 
 
 async def examine_running(settings: Settings, command: str, analytics: AnalyticsRepository) -> list[Finding]:
-    """Return the findings of all checks, for the page "Health" of a running service.
+    """Return the findings for the page "Health". The service is running, so `check_service` is left out.
 
     `analytics` is the repository of the service, because its SQLite file should not be opened twice.
     """

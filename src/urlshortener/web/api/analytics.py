@@ -78,7 +78,7 @@ _FirstDay = Annotated[date | None, Query(description="First day. Default: 30 day
 _EndDay = Annotated[date | None, Query(description="The day after the last day. Default: tomorrow.")]
 _FirstDayOrAllTime = Annotated[
     date | None,
-    Query(description="First day. Without start and end, all clicks are counted. With only end: 30 days before it."),
+    Query(description="First day. Default: 30 days before the end. Without start and end, all clicks are counted."),
 ]
 _By = Annotated[Dimension, Query(description="What to break the clicks down by.")]
 

@@ -4,7 +4,6 @@ import re
 import shlex
 from collections.abc import Callable, Collection, Mapping
 from datetime import date, datetime, timedelta
-from itertools import count
 from urllib.parse import urlencode
 
 from starlette.requests import Request
@@ -119,12 +118,21 @@ class KeyPages:
 
 
 def _replacement_form(key: ApiKey, used_names: Collection[str], today: date) -> dict[str, str]:
-    """Return the fields for a key with the same role and lifetime. Its name is numbered: `ci (2)`."""
-    stem, number = (match[1], int(match[2])) if (match := _NUMBERED_NAME.fullmatch(key.name)) else (key.name, 1)
-    suffixes = (f" ({later})" for later in count(number + 1))
-    names = (stem[: MAX_NAME_LENGTH - len(suffix)].rstrip() + suffix for suffix in suffixes)
-    end = str(today + min(key.expires_at - key.created_at, date.max - today)) if key.expires_at else ""
-    return {"name": next(name for name in names if name not in used_names), "role": key.role, "end": end}
+    """Return the form fields for a key with the same role and lifetime."""
+    max_lifetime = date.max - today  # a later date would overflow
+    end = str(today + min(key.expires_at - key.created_at, max_lifetime)) if key.expires_at else ""
+    return {"name": _next_name(key.name, {key.name, *used_names}), "role": key.role, "end": end}
+
+
+def _next_name(name: str, used_names: Collection[str]) -> str:
+    """Number a name until it is unused: `ci` becomes `ci (2)`, and `ci (2)` becomes `ci (3)`."""
+    match = _NUMBERED_NAME.fullmatch(name)
+    stem, number = (match[1], int(match[2])) if match else (name, 1)
+    while name in used_names:
+        number += 1
+        suffix = f" ({number})"
+        name = stem[: MAX_NAME_LENGTH - len(suffix)].rstrip() + suffix
+    return name
 
 
 def _example(origin: str, secret: str, role: Role) -> str:

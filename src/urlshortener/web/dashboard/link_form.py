@@ -131,7 +131,7 @@ def target_of(form: Mapping[str, str]) -> str:
 
 
 def similar_link_form(link: Link, renamed: Mapping[str, str], zone: tzinfo, now: datetime) -> dict[str, str]:
-    """The fields of the form for a new link with the same settings, except the start date and the state.
+    """Return the form fields for a copy of a link. Its start date, its state and a past expiry date are not copied.
 
     The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters. A
     title that names the source is left out, because the new link usually has a different source. For `renamed`, see

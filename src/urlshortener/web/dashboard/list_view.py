@@ -142,15 +142,19 @@ class ListView:
         )
 
     @property
+    def skips_clicked_links(self) -> bool:
+        return (self.sort, self.after) == (CLICKS, _CLICKED)
+
+    @property
     def cursor(self) -> PageCursor | None:
         """The position after which this page begins. Raises InvalidParameter."""
-        if (self.sort, self.after) == (CLICKS, _CLICKED):
+        if self.skips_clicked_links:
             return PageCursor(1, "")  # after the last link with one click
         return parse_cursor(self.after, self.sort) if self.after else None
 
     @property
-    def url_without_clicks(self) -> str:
-        """The URL of the end of the list by clicks, beginning with the first link that has none."""
+    def unclicked_links_url(self) -> str:
+        """The URL of the page that begins with the first link without clicks."""
         return self.url(sort=CLICKS, after=_CLICKED)
 
     def _midnight(self, day: date | None) -> datetime | None:
