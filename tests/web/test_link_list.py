@@ -503,7 +503,21 @@ async def test_the_list_by_clicks_can_skip_to_the_links_without_clicks(
     totals = LinkClicks(sessions._database)
     await totals.save([LinkStats(code, 1, 0, 1, clock.at) for code in codes[2:]])
     await totals.save([LinkStats("link0", 5, 5, 1, clock.at)])  # only bots
-    url = follow(await browser.get(f"/ui?sort=clicks{filters}"), "Skip to the links without clicks")
+    first = await browser.get(f"/ui?sort=clicks{filters}")
+    assert ('name="all" value="yes"> All' in first.text) == bool(filters)
+    url = follow(first, "Skip to the links without clicks")
     assert await found(browser, **httpx.URL(url).params) == ["link1", "link0"]
+    page = await browser.get(url)
+    assert "These links have no clicks" in text_of(page)
+    assert 'name="all" value="yes"> All' not in page.text
     await totals.save([LinkStats(code, 6, 5, 1, clock.at) for code in codes[:2]])
     assert "There are no links without clicks in this list." in text_of(await browser.get(url))
+
+
+async def test_later_pages_of_links_without_clicks_do_not_offer_to_select_all(browser: httpx.AsyncClient) -> None:
+    for number in range(26):
+        await shorten(browser, "https://example.com/", code=f"link{number}")
+    first = await browser.get(follow(await browser.get("/ui"), "Links without clicks") + "&q=example")
+    second = await browser.get(follow(first, "More links"))
+    assert "These links have no clicks" in text_of(second)
+    assert 'name="all"' not in second.text

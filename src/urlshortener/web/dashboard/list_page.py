@@ -286,8 +286,11 @@ class ListPages:
         return message_of(action, count, existing if len(existing) == len(codes) else (), tag if is_listed else "")
 
     async def _count(self, principal: Principal, view: ListView, page: LinkPage) -> int | None:
-        """How many links match the filters. None without filters, and while the links cannot be counted."""
-        if view.selection == ALL:
+        """How many links match the filters. None without filters, and while the links cannot be counted.
+
+        Also None on a page that skips the links with clicks, because "All links that match" would include them.
+        """
+        if view.selection == ALL or view.skips_clicked_links:
             return None
         if page.total is not None:
             return page.total

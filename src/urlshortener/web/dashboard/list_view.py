@@ -143,12 +143,14 @@ class ListView:
 
     @property
     def skips_clicked_links(self) -> bool:
-        return (self.sort, self.after) == (CLICKS, _CLICKED)
+        """Whether this page begins after the last link with clicks. Raises InvalidParameter."""
+        cursor = self.cursor
+        return self.sort == CLICKS and cursor is not None and (self.after == _CLICKED or cursor.value == 0)
 
     @property
     def cursor(self) -> PageCursor | None:
         """The position after which this page begins. Raises InvalidParameter."""
-        if self.skips_clicked_links:
+        if (self.sort, self.after) == (CLICKS, _CLICKED):
             return PageCursor(1, "")  # after the last link with one click
         return parse_cursor(self.after, self.sort) if self.after else None
 
