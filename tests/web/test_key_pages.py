@@ -10,6 +10,9 @@ import pytest
 
 from tests.web.conftest import API_KEY, Clock
 from tests.web.pages import shorten, text_of
+from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.sessions import Sessions
+from urlshortener.principal import ADMIN, Role
 
 
 def arguments_of(command: str) -> list[str]:
@@ -125,3 +128,14 @@ async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncCl
     form = await replacement_form(browser, "ci")
     for page in (await browser.get(f"/ui/keys?replaces={form['replaces']}"), await browser.post("/ui/keys", data=form)):
         assert "ci (2)" in page.text and "The old key" not in page.text
+
+
+async def test_the_last_use_of_a_key_is_shown_before_it_is_revoked(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
+) -> None:
+    keys = ApiKeys(sessions._database, clock)
+    key, _ = await keys.create(ADMIN, "ci", Role.EDITOR)
+    assert "Last used" not in text_of(await browser.post("/ui/keys", data={"revoke": str(key.id)}))
+    keys.last_uses.add(key.id, clock.at)
+    await keys.last_uses.save()
+    assert "Last used: Nov 23, 2026" in text_of(await browser.post("/ui/keys", data={"revoke": str(key.id)}))

@@ -3,7 +3,7 @@
 import re
 import shlex
 from collections.abc import Callable, Collection, Mapping
-from datetime import date, datetime, timedelta
+from datetime import date, datetime, timedelta, tzinfo
 from urllib.parse import urlencode
 
 from starlette.requests import Request
@@ -27,6 +27,7 @@ from urlshortener.web.dashboard.render import (
     return_url,
 )
 from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.translation import local_time, translate
 
 _MAX_REVOKED_KEYS = 20
 _SUGGESTED_LIFETIME_DAYS = (30, 90, 365)
@@ -49,7 +50,7 @@ class KeyPages:
         """Create or revoke a key."""
         form = await read_form(request)
         if "revoke" in form:
-            return await self._revoke(principal, form)
+            return await self._revoke(principal, form, reader_zone(request))
         replaces = form.get("replaces", "")
         try:
             role = Role(form["role"]) if form.get("role") in ROLE_DESCRIPTIONS else Role.VIEWER
@@ -59,7 +60,7 @@ class KeyPages:
             return await self._page(request, principal, form, replaces=replaces, error=error)
         return await self._page(request, principal, {}, replaces=replaces, secret=secret, role=role)
 
-    async def _revoke(self, principal: Principal, form: Mapping[str, str]) -> Response:
+    async def _revoke(self, principal: Principal, form: Mapping[str, str], zone: tzinfo) -> Response:
         """Revoke a key after a confirmation. Then return to the page that sent the form."""
         key_id = parse_id(form["revoke"])
         key = next((key for key in await self._keys.list(principal) if key.id == key_id), None)
@@ -67,10 +68,7 @@ class KeyPages:
         if key and "confirmed" not in form:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
-            consequence = Message(
-                "Programs that use this key will stop working, and it cannot be enabled again. "
-                "Its links keep working. Afterwards, you can review what it has changed."
-            )
+            consequence = _consequence_of_revoking(key, zone)
             fields = {"revoke": key_id, **return_fields(form)}
             return await ask_to_confirm(KEYS, fields, question, consequence, Message("Revoke"), cancel_url=back_url)
         await self._keys.revoke(principal, key_id)
@@ -115,6 +113,18 @@ class KeyPages:
             zone=reader_zone(request),
             now=self._now(),
         )
+
+
+def _consequence_of_revoking(key: ApiKey, zone: tzinfo) -> str:
+    """Return a translated warning. It includes the last use, which shows whether a program still needs the key."""
+    warning = Message(
+        "Programs that use this key will stop working, and it cannot be enabled again. "
+        "Its links keep working. Afterwards, you can review what it has changed."
+    )
+    if key.last_used_at is None:
+        return translate(warning)
+    last_use = translate(Message("Last used: %(time)s."), time=local_time(key.last_used_at, zone))
+    return f"{translate(warning)} {last_use}"
 
 
 def _replacement_form(key: ApiKey, used_names: Collection[str], today: date) -> dict[str, str]:
