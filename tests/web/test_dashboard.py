@@ -138,7 +138,7 @@ async def test_the_next_page_keeps_filters_and_order(browser: httpx.AsyncClient,
         assert "26 links" in text_of(first)
         second = await browser.get(follow(first, "(?:Older|More) links"))
         assert re.findall(r'href="/ui/links/(\w+)"', second.text) == [last]
-        assert "26 links" in text_of(second)
+        assert ("These links have no clicks" if sort == "clicks" else "26 links") in text_of(second)
 
 
 async def test_a_partial_update_puts_the_view_into_the_address(browser: httpx.AsyncClient) -> None:
@@ -209,12 +209,10 @@ async def test_older_links_are_on_the_next_page(browser: httpx.AsyncClient, cloc
     for number in range(26):
         clock.advance(seconds=1)
         await shorten(browser, "https://example.com/", code=f"link{number}")
-    first = (await browser.get("/ui")).text
-    assert "link25" in first
-    assert "link0<" not in first
-    older = re.search(r'href="(/ui\?[^"]*after=[^"]*)"', first)
-    assert older is not None
-    second = (await browser.get(older[1].replace("&amp;", "&"))).text
+    first = await browser.get("/ui")
+    assert "link25" in first.text
+    assert "link0<" not in first.text
+    second = (await browser.get(follow(first, "Older links"))).text
     assert re.findall(r'href="/ui/links/(\w+)"', second) == ["link0"]
 
 
