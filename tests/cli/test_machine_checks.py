@@ -14,7 +14,7 @@ import pytest
 
 from tests.end_to_end.systems import WITH_KEY, System
 from urlshortener.bootstrap.backup import record_backup
-from urlshortener.cli import doctor, machine_checks, public_url_check
+from urlshortener.cli import doctor, machine_checks, public_url_check, ui
 from urlshortener.clock import utc_now
 from urlshortener.findings import Finding, Level, format_size
 from urlshortener.settings import Settings
@@ -126,6 +126,27 @@ async def test_doctor_reports_whether_the_service_answers(running: System, tmp_p
     assert f"ok     service: answers at {running.shortener}" in running.shortener_process.ask("doctor").stdout
     findings = await doctor.examine(Settings.read({"DATA_DIR": str(tmp_path), "SHORTENER_PORT": "9"}))
     assert _has(findings, Level.NOTE, "service: does not answer at http://127.0.0.1:9")
+
+
+@pytest.mark.parametrize("response", [b"HTTP/1.1 200 OK\r\n\r\nhello", b"SSH-2.0-OpenSSH_9\r\n", None])
+async def test_another_server_is_not_taken_for_the_service(
+    monkeypatch: pytest.MonkeyPatch, response: bytes | None
+) -> None:
+    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await (reader.readuntil(b"\r\n\r\n") if response else reader.read())
+        writer.write(response or b"")
+        writer.close()
+
+    monkeypatch.setattr(ui, "_ANSWER_SECONDS", 0.2)
+    async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
+        assert not await ui.service_answers(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+
+
+async def test_the_service_is_checked_without_a_proxy(running: System, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("http_proxy", "http://127.0.0.1:9")
+    monkeypatch.setenv("no_proxy", "")
+    assert await ui.service_answers(running.shortener)
+    assert not await ui.service_answers("http://a..b:9")
 
 
 async def test_a_server_that_does_not_answer_is_reported_in_time(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -28,7 +28,7 @@ _MAX_CLOCK_SECONDS = 60
 
 
 @dataclass(frozen=True, slots=True)
-class _Answer:
+class Answer:
     status: int
     text: str
     date: datetime | None
@@ -65,7 +65,7 @@ async def _check_answer(subject: str, settings: Settings) -> list[Finding]:
     try:
         async with asyncio.timeout(_MAX_SECONDS):
             # The preview of a link is not counted.
-            answer = await _get(settings.public_url, f"/{quote(link.code)}+" if link else "/")
+            answer = await http_get(settings.public_url, f"/{quote(link.code)}+" if link else "/")
     except (OSError, ValueError) as problem:
         return [_explain_failure(subject, problem, in_cluster=settings.links_url.scheme != "sqlite")]
     return [_compare(subject, answer, link), *_check_certificate(subject, answer), *_check_date(subject, answer)]
@@ -84,8 +84,8 @@ async def _newest_link(settings: Settings) -> Link | None:
         await links.close()
 
 
-async def _get(url: str, path: str) -> _Answer:
-    """Send a GET request. Raises OSError, or ValueError if the answer is not HTTP."""
+async def http_get(url: str, path: str) -> Answer:
+    """Send a GET request, without a proxy or a time limit. Raises OSError, or ValueError if the answer is not HTTP."""
     parts = urlsplit(url)
     context = ssl.create_default_context() if parts.scheme == "https" else None
     port = parts.port or (443 if context else 80)
@@ -104,7 +104,7 @@ async def _get(url: str, path: str) -> _Answer:
         raise ValueError(Message("the answer is not HTTP"))
     date = re.search(r"^date: *(.+?)\s*$", head, re.I | re.M)
     end = datetime.fromtimestamp(ssl.cert_time_to_seconds(certificate["notAfter"]), UTC) if certificate else None
-    return _Answer(int(status[1]), html.unescape(body), _parse_date(date[1]) if date else None, end)
+    return Answer(int(status[1]), html.unescape(body), _parse_date(date[1]) if date else None, end)
 
 
 def _parse_date(text: str) -> datetime | None:
@@ -142,7 +142,7 @@ def _explain_failure(subject: str, problem: Exception, *, in_cluster: bool) -> F
     return error(subject, Message("does not answer: %(reason)s", reason=reason), advice)
 
 
-def _compare(subject: str, answer: _Answer, link: Link | None) -> Finding:
+def _compare(subject: str, answer: Answer, link: Link | None) -> Finding:
     if answer.status in (502, 504):
         advice = Message("Start the service, or correct its address in the configuration of the proxy.")
         description = Message("the proxy does not reach the service (status %(status)s)", status=answer.status)
@@ -161,7 +161,7 @@ def _compare(subject: str, answer: _Answer, link: Link | None) -> Finding:
     return ok(subject, Message("leads to this service"))
 
 
-def _check_certificate(subject: str, answer: _Answer) -> list[Finding]:
+def _check_certificate(subject: str, answer: Answer) -> list[Finding]:
     if answer.certificate_end is None:
         return []
     days = (answer.certificate_end - utc_now()).days
@@ -172,7 +172,7 @@ def _check_certificate(subject: str, answer: _Answer) -> list[Finding]:
     return [ok(subject, description)]
 
 
-def _check_date(subject: str, answer: _Answer) -> list[Finding]:
+def _check_date(subject: str, answer: Answer) -> list[Finding]:
     """Compare the clocks. This finds nothing if the proxy runs on this machine, because it has the same clock."""
     if answer.date is None or (seconds := abs((answer.date - utc_now()).total_seconds())) < _MAX_CLOCK_SECONDS:
         return []

@@ -2,12 +2,11 @@
 
 import argparse
 import asyncio
-import urllib.error
-import urllib.request
 from pathlib import Path
 
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.bootstrap import backends, local_secrets
+from urlshortener.cli.public_url_check import http_get
 from urlshortener.errors import ConfigError
 from urlshortener.settings import Settings
 
@@ -68,13 +67,10 @@ def _dashboard_url(settings: Settings) -> str:
 
 
 async def service_answers(url: str) -> bool:
-    """Return whether a service at this local URL passes its health check within a few seconds."""
-    return await asyncio.to_thread(_answers, url)
-
-
-def _answers(url: str) -> bool:
+    """Return whether one of our services at this URL passes its health check within a few seconds."""
     try:
-        with urllib.request.urlopen(f"{url}/health", timeout=_ANSWER_SECONDS):  # noqa: S310 - always http
-            return True
-    except (urllib.error.URLError, OSError):
+        async with asyncio.timeout(_ANSWER_SECONDS):
+            answer = await http_get(url, "/health")
+    except (OSError, ValueError):
         return False
+    return answer.status == 200 and '"service_name"' in answer.text
