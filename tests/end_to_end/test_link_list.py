@@ -416,6 +416,15 @@ def test_a_phone_shows_all_expiry_fields_for_the_selected_links(chromium: Browse
         expect(page.get_by_role("button", name="Remove the target after expiry")).to_be_in_viewport(ratio=1)
 
 
+def test_a_double_click_does_not_reach_the_buttons_that_it_reveals(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        open_list(page, system, 2).first.get_by_role("checkbox").check()
+        page.evaluate("window.clicked = []; addEventListener('click', ({ target }) => clicked.push(target.innerText))")
+        page.get_by_text("Actions", exact=True).dblclick()
+        page.get_by_text("Expiry", exact=True).dblclick()
+        assert page.evaluate("clicked") == ["Actions", "Expiry"]
+
+
 def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, system: System) -> None:
     code = create_link(system, title="A long title " * 5, tags=["newsletter"])
     follow_links(system, [code])

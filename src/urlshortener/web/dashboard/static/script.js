@@ -184,13 +184,13 @@ document.addEventListener("htmx:confirm", (event) => {
   if (isSendingForm()) event.preventDefault();
 });
 
-// A double click on a button or link is one action, even if the response has put something else under the pointer.
+// A double click on a control is one action, even if its first half has put something else under the pointer.
 // Its second `mousedown` is ignored too, because it would move the focus.
 let clickedControl;
 for (const name of ["mousedown", "click"]) {
   document.addEventListener(name, (event) => {
-    if (event.detail === 1) clickedControl = event.target.closest("a, button");
-    if (event.detail < 2 || !clickedControl || clickedControl.isConnected && !isSendingForm()) return;
+    if (event.detail === 1) clickedControl = event.target.closest("a, button, summary");
+    if (event.detail < 2 || !clickedControl || clickedControl.contains(event.target) && !isSendingForm()) return;
     event.preventDefault();
     event.stopPropagation();
   }, true);
