@@ -109,7 +109,7 @@ async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatc
 async def test_a_filtered_page_shows_no_tables_that_the_filter_does_not_apply_to(campaign: httpx.AsyncClient) -> None:
     filtered = await campaign.get("/ui/clicks?source=direct")
     assert re.findall("<caption>([^<]+)", filtered.text) == ["Most clicked links", "Referrer"]
-    assert "cannot be filtered are hidden" in text_of(filtered)
+    assert "Other breakdowns are hidden" in text_of(filtered)
     [url] = re.findall('href="([^"]*)" aria-label="Remove the filter', filtered.text)
     unfiltered = await campaign.get(html.unescape(url))
     assert {"Most clicked links", "Referrer", "Country"} <= set(re.findall("<caption>([^<]+)", unfiltered.text))
