@@ -138,7 +138,7 @@ async def test_the_next_page_keeps_filters_and_order(browser: httpx.AsyncClient,
         assert "26 links" in text_of(first)
         second = await browser.get(follow(first, "(?:Older|More) links"))
         assert re.findall(r'href="/ui/links/(\w+)"', second.text) == [last]
-        assert ("These links have no clicks" if sort == "clicks" else "26 links") in text_of(second)
+        assert "26 links" in text_of(second)
 
 
 async def test_a_partial_update_puts_the_view_into_the_address(browser: httpx.AsyncClient) -> None:

@@ -490,34 +490,30 @@ async def test_the_heading_of_recent_clicks_leads_only_to_a_ranking_of_the_same_
     assert re.findall('<a class="trend" href="([^"]*)"', (await browser.get(f"/ui?{query}")).text) == urls
 
 
-@pytest.mark.parametrize("filters", ["", "&tag=sale", "&q=example", "&state=active"])
-async def test_the_list_by_clicks_can_skip_to_the_links_without_clicks(
-    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock, filters: str
+@pytest.mark.parametrize("filters", [{}, {"tag": "sale"}, {"q": "example"}, {"state": "active"}])
+async def test_links_without_clicks_are_listed_and_exported(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock, filters: dict[str, str]
 ) -> None:
-    codes = [f"link{number}" for number in range(28)]
-    for code in codes:
+    for code in ("ant", "bee", "cat"):
         await shorten(browser, "https://example.com/", code=code, tags="sale")
     if filters:  # this link matches none of them
         await shorten(browser, "https://other.test/", code="other")
         await change(browser, action="disable", code="other")
-    totals = LinkClicks(sessions._database)
-    await totals.save([LinkStats(code, 1, 0, 1, clock.at) for code in codes[2:]])
-    await totals.save([LinkStats("link0", 5, 5, 1, clock.at)])  # only bots
-    first = await browser.get(f"/ui?sort=clicks{filters}")
-    assert ('name="all" value="yes"> All' in first.text) == bool(filters)
-    url = follow(first, "Skip to the links without clicks")
-    assert await found(browser, **httpx.URL(url).params) == ["link1", "link0"]
-    page = await browser.get(url)
-    assert "These links have no clicks" in text_of(page)
-    assert 'name="all" value="yes"> All' not in page.text
-    await totals.save([LinkStats(code, 6, 5, 1, clock.at) for code in codes[:2]])
-    assert "There are no links without clicks in this list." in text_of(await browser.get(url))
+    totals, query = LinkClicks(sessions._database), {"sort": "unclicked", **filters}
+    await totals.save([LinkStats("ant", 5, 5, 1, clock.at), LinkStats("cat", 1, 0, 1, clock.at)])  # only bots for `ant`
+    assert await found(browser, **query) == ["bee", "ant"]
+    export = await browser.get(follow(await browser.get("/ui", params=query), "Export"))
+    assert [row[0] for row in csv.reader(export.text.splitlines()[1:])] == ["bee", "ant"]
+    await totals.save([LinkStats(code, 6, 5, 1, clock.at) for code in ("ant", "bee")])
+    assert "There are no links without clicks in this list." in text_of(await browser.get("/ui", params=query))
 
 
-async def test_later_pages_of_links_without_clicks_do_not_offer_to_select_all(browser: httpx.AsyncClient) -> None:
+async def test_links_without_clicks_cannot_be_selected_across_pages(browser: httpx.AsyncClient) -> None:
+    """That option would also select the links with clicks."""
     for number in range(26):
         await shorten(browser, "https://example.com/", code=f"link{number}")
-    first = await browser.get(follow(await browser.get("/ui"), "Links without clicks") + "&q=example")
-    second = await browser.get(follow(first, "More links"))
-    assert "These links have no clicks" in text_of(second)
-    assert 'name="all"' not in second.text
+    assert 'name="all"' in (await browser.get("/ui?q=example&sort=clicks")).text
+    first = await browser.get("/ui?q=example&sort=unclicked")
+    for page in (first, await browser.get(follow(first, "More links"))):
+        assert "These links have no clicks" in text_of(page)
+        assert 'name="all"' not in page.text

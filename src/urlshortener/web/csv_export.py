@@ -41,9 +41,16 @@ async def _rows(read_clicks: ReadClicks, principal: Principal, listed: Sequence[
 
 
 async def export_links(
-    links: LinkService, principal: Principal, selection: LinkFilter, sort: str, origin: str, *, read_clicks: ReadClicks
+    links: LinkService,
+    principal: Principal,
+    selection: LinkFilter,
+    sort: str,
+    origin: str,
+    *,
+    read_clicks: ReadClicks,
+    start: PageCursor | None = None,
 ) -> StreamingResponse:
-    """Return all links that match the filter. Only one page of links is in memory at a time.
+    """Return the links that match the filter and come after `start`. Only one page of links is in memory at a time.
 
     The first page is read before the response begins, so that an error can still change the status.
     """
@@ -62,7 +69,7 @@ async def export_links(
                 await asyncio.sleep(backoff.next_seconds())
         return await read(after)
 
-    first = await read(None)
+    first = await read(start)
 
     async def parts() -> AsyncIterator[str]:
         yield _BYTE_ORDER_MARK + format_rows([EXPORTED_COLUMNS])

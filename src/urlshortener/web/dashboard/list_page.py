@@ -177,11 +177,13 @@ class ListPages:
         """Send the links with the codes in the URL, or all links that match its filters, as a CSV file."""
         origin = self._public_url.of(request.scope)
         view = ListView.read(request.query_params, origin, reader_zone(request))
-        selection = view.selection
+        selection, start = view.selection, view.start
         if codes := request.query_params.getlist("code"):
-            selection = LinkFilter(codes=tuple(codes[:LINKS_ON_A_PAGE]))
+            selection, start = LinkFilter(codes=tuple(codes[:LINKS_ON_A_PAGE])), None
         clicks = ExportedClicks(self._links, self._analytics)
-        response = await export_links(self._links, principal, selection, view.sort, origin, read_clicks=clicks.read)
+        response = await export_links(
+            self._links, principal, selection, view.order, origin, read_clicks=clicks.read, start=start
+        )
         if filters := [name for name in (view.tag, view.domain, view.q, view.state) if name]:
             response.headers.update(csv_headers(["links", *filters]))
         return response
@@ -219,7 +221,8 @@ class ListPages:
     ) -> Response:
         origin = self._public_url.of(request.scope)
         view = ListView.read(request.query_params, origin, reader_zone(request))
-        page = await self._links.list(principal, LINKS_ON_A_PAGE, view.cursor, view.selection, view.sort)
+        after = parse_cursor(view.after, view.order) if view.after else view.start
+        page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.order)
         total, counts = await asyncio.gather(
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),
@@ -259,7 +262,7 @@ class ListPages:
             states=STATES,
             sorts=SORTS,
             periods=LIST_PERIODS,
-            next_url=page.next and view.url(after=format_cursor(page.next, view.sort)),
+            next_url=page.next and view.url(after=format_cursor(page.next, view.order)),
             origin=origin,
             zone=reader_zone(request),
             now=self._now(),
@@ -288,9 +291,9 @@ class ListPages:
     async def _count(self, principal: Principal, view: ListView, page: LinkPage) -> int | None:
         """How many links match the filters. None without filters, and while the links cannot be counted.
 
-        Also None on a page that skips the links with clicks, because "All links that match" would include them.
+        Also None if the view skips the links with clicks, because "All links that match" would include them.
         """
-        if view.selection == ALL or view.skips_clicked_links:
+        if view.selection == ALL or view.start:
             return None
         if page.total is not None:
             return page.total

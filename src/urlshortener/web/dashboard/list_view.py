@@ -32,10 +32,10 @@ from urlshortener.links.selection import (
 from urlshortener.links.target_url import normalise_domain
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
-from urlshortener.web.page_cursor import parse_cursor
 
 LINKS_ON_A_PAGE = 25  # also the most that can be selected
-_CLICKED = "clicked"  # a value of `after` that skips all links with clicks
+UNCLICKED = "unclicked"  # the end of the order by clicks; not a filter, see docs/decisions/0019-finding-links.md
+_AFTER_CLICKED_LINKS = PageCursor(1, "")
 _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
@@ -54,6 +54,7 @@ SORTS = {
     CHANGED: Message("Last changed"),
     CLICKS: Message("Most clicks in total"),
     LAST_CLICK: Message("Last click"),
+    UNCLICKED: Message("Only without clicks"),
 }
 
 
@@ -113,7 +114,7 @@ class ListView:
 
     @property
     def is_filtered(self) -> bool:
-        return bool(self.q or self.state or self.has_other_filters)
+        return bool(self.q or self.state or self.has_other_filters or self.sort == UNCLICKED)
 
     @property
     def has_other_filters(self) -> bool:
@@ -142,22 +143,14 @@ class ListView:
         )
 
     @property
-    def skips_clicked_links(self) -> bool:
-        """Whether this page begins after the last link with clicks. Raises InvalidParameter."""
-        cursor = self.cursor
-        return self.sort == CLICKS and cursor is not None and (self.after == _CLICKED or cursor.value == 0)
+    def order(self) -> str:
+        """The order in which to read links from `LinkService`."""
+        return CLICKS if self.sort == UNCLICKED else self.sort
 
     @property
-    def cursor(self) -> PageCursor | None:
-        """The position after which this page begins. Raises InvalidParameter."""
-        if (self.sort, self.after) == (CLICKS, _CLICKED):
-            return PageCursor(1, "")  # after the last link with one click
-        return parse_cursor(self.after, self.sort) if self.after else None
-
-    @property
-    def unclicked_links_url(self) -> str:
-        """The URL of the page that begins with the first link without clicks."""
-        return self.url(sort=CLICKS, after=_CLICKED)
+    def start(self) -> PageCursor | None:
+        """The position after which the first page begins, or None if no links are skipped."""
+        return _AFTER_CLICKED_LINKS if self.sort == UNCLICKED else None
 
     def _midnight(self, day: date | None) -> datetime | None:
         return None if day is None else datetime.combine(day, time(), self.zone)
