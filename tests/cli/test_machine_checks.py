@@ -128,7 +128,15 @@ async def test_doctor_reports_whether_the_service_answers(running: System, tmp_p
     assert _has(findings, Level.NOTE, "service: does not answer at http://127.0.0.1:9")
 
 
-@pytest.mark.parametrize("response", [b"HTTP/1.1 200 OK\r\n\r\nhello", b"SSH-2.0-OpenSSH_9\r\n", None])
+@pytest.mark.parametrize(
+    "response",
+    [
+        b"HTTP/1.1 200 OK\r\n\r\nhello",
+        b"HTTP/1.1 200 OK\r\nDate: Mon, 01 Jan 99999999999999999999 00:00:00 GMT\r\n\r\n",
+        b"SSH-2.0-OpenSSH_9\r\n",
+        None,
+    ],
+)
 async def test_another_server_is_not_taken_for_the_service(
     monkeypatch: pytest.MonkeyPatch, response: bytes | None
 ) -> None:

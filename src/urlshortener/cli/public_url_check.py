@@ -108,7 +108,7 @@ async def http_get(url: str, path: str) -> Answer:
 
 
 def _parse_date(text: str) -> datetime | None:
-    with suppress(ValueError):
+    with suppress(ValueError, OverflowError):
         return parsedate_to_datetime(text).astimezone(UTC)
     return None
 
