@@ -210,6 +210,21 @@ def test_a_column_heading_sorts_the_list_and_keeps_the_search(chromium: Browser,
         expect(heading).to_be_focused()
 
 
+def test_a_search_keeps_showing_only_links_without_clicks(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 2)
+        page.get_by_text("Filter and sort").click()
+        page.get_by_label("Order", exact=True).select_option(label="Only without clicks")
+        expect(page.get_by_text("These links have no clicks by people.")).to_be_visible()
+        page.get_by_label("Search").fill(code)
+        expect(rows).to_have_count(1)
+        expect(page).to_have_url(re.compile("sort=unclicked"))
+        check_accessibility(page)
+        page.get_by_role("link", name="Include links with clicks").click()
+        expect(page.get_by_label("Order", exact=True)).to_have_value("created")
+
+
 def test_the_list_is_filtered_by_a_typed_tag(chromium: Browser, system: System) -> None:
     create_link(system, tags=["typed tag"])
     with new_page(chromium) as page:
