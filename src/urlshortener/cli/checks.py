@@ -42,10 +42,10 @@ async def check_service(settings: Settings) -> list[Finding]:
         return []
     url = local_url(settings, settings.shortener_port)
     if await service_answers(url):
-        advice = "The other checks use the environment variables of this shell, which may differ from the service's."
-        return [ok("service", f"answers at {url}", advice)]
-    advice = "Start it with `urlshortener run`. If it is running, run `doctor` with the same environment variables."
-    return [note("service", f"does not answer at {url}", advice)]
+        advice = Message("The other checks use this shell's environment variables. The service may have others.")
+        return [ok(Message("service"), Message("answers at %(url)s", url=url), advice)]
+    advice = Message("Start it with `urlshortener run`. If it is running, use the same environment variables here.")
+    return [note(Message("service"), Message("does not answer at %(url)s", url=url), advice)]
 
 
 async def check_links(settings: Settings) -> list[Finding]:

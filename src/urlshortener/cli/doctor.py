@@ -51,7 +51,7 @@ async def run(settings: Settings, arguments: argparse.Namespace) -> int:
 
 async def examine(settings: Settings, code: str | None = None) -> list[Finding]:
     """Return the findings of all checks. If `code` is given, also explain the access count of its link."""
-    findings = await _run_checks({"service": checks.check_service, **_CHECKS}, settings, _MAX_SECONDS)
+    findings = await _run_checks({Message("service"): checks.check_service, **_CHECKS}, settings, _MAX_SECONDS)
     if code is not None:
         has_errors = any(finding.level is Level.ERROR for finding in findings)
         findings += await _limited(f"count of {code!r}", explain_count(settings, code, has_errors=has_errors))
