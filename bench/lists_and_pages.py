@@ -237,7 +237,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "two words that no link has both": "/ui?q=newsletter+giraffe",
         "two words, 60,000 matches, all old": "/ui?q=newsletter+imported",
         "most clicks": "/ui?sort=clicks",
-        "links without clicks": "/ui?sort=unclicked",
+        "links without clicks": "/ui?state=unclicked",
         "a tag of 1 link in 8, most clicks": "/ui?tag=shop&sort=clicks",
         "a tag of 1 link in 4, all without clicks, most clicks": "/ui?tag=unused&sort=clicks",
         "a tag of 60,000 old links, last changed": "/ui?tag=imported&sort=changed",

@@ -215,14 +215,12 @@ def test_a_search_keeps_showing_only_links_without_clicks(chromium: Browser, sys
     with new_page(chromium) as page:
         rows = open_list(page, system, 2)
         page.get_by_text("Filter and sort").click()
-        page.get_by_label("Order", exact=True).select_option(label="Only without clicks")
-        expect(page.get_by_text("These links have no clicks by people.")).to_be_visible()
+        page.get_by_label("State", exact=True).select_option(label="Without clicks")
+        expect(page.get_by_text("Clicks by bots do not count.")).to_be_visible()
         page.get_by_label("Search").fill(code)
         expect(rows).to_have_count(1)
-        expect(page).to_have_url(re.compile("sort=unclicked"))
+        expect(page).to_have_url(re.compile("state=unclicked"))
         check_accessibility(page)
-        page.get_by_role("link", name="Include links with clicks").click()
-        expect(page.get_by_label("Order", exact=True)).to_have_value("created")
 
 
 def test_the_list_is_filtered_by_a_typed_tag(chromium: Browser, system: System) -> None:

@@ -26,7 +26,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from tests.links.stores import migrated_database
 from urlshortener.database.base import Database
 from urlshortener.database.copy_tables import check_unused, copy_tables, is_empty
-from urlshortener.database.schema import TextList, UtcTime, link_tags_by_change, links, metadata
+from urlshortener.database.schema import TextList, UtcTime, link_tags_by_change, links, metadata, unclicked_links
 from urlshortener.errors import InvalidRequest
 
 _ROWS = 3
@@ -87,7 +87,7 @@ async def test_every_column_of_every_table_is_copied(databases: tuple[Database, 
     progress: dict[str, int] = {}
     copied = await copy_tables(source, target, progress.__setitem__)
     assert copied == progress == dict.fromkeys(metadata.tables, _ROWS)
-    for table in (*metadata.sorted_tables, link_tags_by_change):
+    for table in (*metadata.sorted_tables, link_tags_by_change, unclicked_links):
         assert await rows_of(target, table) == await rows_of(source, table)
     assert not await is_empty(target)
 
@@ -98,7 +98,8 @@ async def test_the_schema_lists_every_table_of_the_database(databases: tuple[Dat
 
     for database in databases:
         own = {name for name in await database.long_transaction(work) if not name.startswith("links_search")}
-        assert own == {*metadata.tables, "alembic_version", "link_tags", "link_tags_by_change"}  # filled by triggers
+        filled_by_triggers = {"link_tags", "link_tags_by_change", "unclicked_links"}
+        assert own == {*metadata.tables, "alembic_version", *filled_by_triggers}
 
 
 async def test_a_database_in_use_is_not_changed(databases: tuple[Database, Database]) -> None:

@@ -63,6 +63,14 @@ _FILTERS: Sequence[tuple[LinkFilter, Callable[[Link], bool]]] = (
     (LinkFilter(state="disabled"), lambda link: not link.enabled),
     (LinkFilter(created_before=later(9)), lambda link: link.created_at < later(9)),
     (LinkFilter(tag="often", state="deleted"), lambda link: "often" in link.tags),
+    (LinkFilter(state="unclicked"), lambda link: True),
+    (LinkFilter(state="unclicked", space=""), lambda link: True),
+    (LinkFilter(state="unclicked", space="", tag="often"), lambda link: "often" in link.tags),
+    (LinkFilter("b.ex", state="unclicked", space=""), lambda link: "b.ex" in link.target),
+    (
+        LinkFilter(state="unclicked", space="", created_after=later(3), created_before=later(12)),
+        lambda link: later(3) <= link.created_at < later(12),
+    ),
 )
 
 
@@ -152,6 +160,8 @@ async def test_lists_and_totals_do_not_depend_on_the_sample(
     for (selection, is_match), sort in product(_FILTERS, SORTS):
         is_deleted = selection.state == "deleted"
         matches = [link for link in catalogue.links if is_match(link) and (link.deleted_at is not None) == is_deleted]
+        if selection.state == "unclicked":
+            matches = [link for link in matches if catalogue.sort_key(link, CLICKS)[0] == 0]
         matches.sort(key=lambda link: catalogue.sort_key(link, sort), reverse=True)
         expected = [link.code for link in matches]
         assert expected, selection

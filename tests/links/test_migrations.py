@@ -102,7 +102,7 @@ async def test_the_migrations_create_the_tables_that_schema_py_defines(empty_dat
 
 def _is_comparable(_: object, name: str | None, *__: object) -> bool:
     """Exclude the tables that triggers fill, and indexes of expressions, which Alembic cannot compare."""
-    return not (name or "").startswith(("links_lookup_code", "links_search", "link_tags"))
+    return not (name or "").startswith(("links_lookup_code", "links_search", "link_tags", "unclicked_links"))
 
 
 async def test_existing_codes_that_differ_only_in_case_keep_their_links(empty_database: EmptyDatabase) -> None:
@@ -171,7 +171,7 @@ async def test_the_index_of_tags_is_rebuilt_after_an_older_dump_was_restored(emp
     assert await empty_database.do(lambda connection: connection.scalar(sa.text("TABLE links_search_tags"))) is None
 
 
-async def test_the_order_of_changes_is_rebuilt_after_an_older_dump_was_restored(request: pytest.FixtureRequest) -> None:
+async def test_derived_tables_are_rebuilt_after_an_older_dump_was_restored(request: pytest.FixtureRequest) -> None:
     server = request.getfixturevalue("postgresql")
     source, target = request.getfixturevalue("database"), await migrated_copy(server, request)
     for name, tag in ((source, "restored"), (target, "stale")):
@@ -183,6 +183,9 @@ async def test_the_order_of_changes_is_rebuilt_after_an_older_dump_was_restored(
     server.dump_and_restore(source, target, "--clean", "--if-exists")
     assert await postgresql.migrate(servers(target, server)) == MigrationOutcome("0034", NEWEST)
     assert server.run_sql("SELECT tag FROM link_tags_by_change", database=target) == "restored"
+    assert server.run_sql("SELECT id FROM unclicked_links", database=target) == server.run_sql(
+        "SELECT id FROM links", database=source
+    )
 
 
 @pytest.mark.parametrize("options", [["--clean", "--if-exists"], ["--data-only", "--table=links"]], ids=["all", "rows"])

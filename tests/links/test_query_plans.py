@@ -4,6 +4,7 @@ import re
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace
 from datetime import timedelta
+from itertools import product
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -20,7 +21,7 @@ from urlshortener.database.postgresql import PostgresqlDatabase
 from urlshortener.database.schema import idempotency_keys, link_clicks, links
 from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.links.link import Change
-from urlshortener.links.selection import CHANGED, CLICKS, LAST_CLICK, LinkFilter, PageCursor
+from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LAST_CLICK, UNCLICKED, LinkFilter, PageCursor
 from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.principal import FIRST_SPACE
 
@@ -235,6 +236,17 @@ async def test_the_links_of_a_tag_are_read_in_the_order_of_their_last_change(dat
         plan, after = await database.plan(), page.next
         assert page.links[0].code == first
         assert "link_tags_by_change" in plan and not re.search("Sort|TEMP B-TREE|Seq Scan|SCAN", plan), plan
+
+
+async def test_a_few_links_without_clicks_are_found_without_checking_the_others(database: RecordingDatabase) -> None:
+    reset = sa.delete(link_clicks).where(link_clicks.c.code.in_(["code7", "code30007"]))
+    await database.long_transaction(lambda connection: connection.execute(reset))
+    await database.long_transaction(_analysing_postgresql)
+    for text, sort in product(("", "example"), (CREATED, CHANGED)):
+        page = await SqlLinkRepository(database).page(10, None, replace(_FIRST_SPACE, text=text, state=UNCLICKED), sort)
+        plan = await database.plan(-1)
+        assert [link.code for link in page.links] == ["code30007", "code7"]
+        assert "unclicked_links" in plan and not re.search(r"(Seq Scan on|SCAN) (links|link_clicks)\b", plan), plan
 
 
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)

@@ -361,6 +361,16 @@ link_tags_by_change = Table(
     Column("id", Uuid(), primary_key=True),
 )
 
+# The links without clicks by people, except deleted ones. Triggers fill it from `links` and `link_clicks` (migration
+# 0037). In rare cases it has another link too, so lists must also check `link_clicks`.
+unclicked_links = Table(
+    "unclicked_links",
+    MetaData(),
+    Column("space", Bytewise, primary_key=True),
+    Column("created_at", UtcTime(), primary_key=True),
+    Column("id", Uuid(), primary_key=True),
+)
+
 # The clicks of past days on the links with a tag, for the first space (analytics/tag_sums.py).
 tag_sums = Table(
     "tag_sums",

@@ -14,6 +14,7 @@ MAX_WORDS = 8  # a text with more words is searched for as a whole
 _PHRASE = re.compile(r'(?<!\S)["“„]([^"“”„]+)["“”]')  # phones type typographic quotation marks
 STATES = ACTIVE, SCHEDULED, EXPIRED, DISABLED = "active", "scheduled", "expired", "disabled"
 DELETED = "deleted"  # only in lists: deleted links can be restored, but not changed
+UNCLICKED = "unclicked"  # only on the pages: links in any of STATES without clicks by people, as of about a minute ago
 SORTS = CREATED, CHANGED, CLICKS, LAST_CLICK = "created", "changed", "clicks", "last_click"
 """The orders of a list, all descending. With `clicks` and `last_click`, links without clicks come last."""
 
@@ -28,7 +29,7 @@ class LinkFilter:
     text: str = ""  # in the code, the title, a tag or the first 256 characters of the target, regardless of case
     tag: str | None = None
     target: str | None = None  # exactly this URL
-    state: str | None = None  # one of STATES, or DELETED
+    state: str | None = None  # one of STATES, DELETED or UNCLICKED
     created_after: datetime | None = None
     created_before: datetime | None = None
     domain: str | None = None  # of the target or of `expired_url`; subdomains are included

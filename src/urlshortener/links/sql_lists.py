@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from sqlalchemy import Executable, Select, literal, select
 
 from urlshortener.database.base import Database, Rows, columns_of, fetch_all
-from urlshortener.database.schema import links
+from urlshortener.database.schema import links, unclicked_links
 from urlshortener.links.filter_sample import RARE, FilterSample, SampledLinks, texts_to_expand
 from urlshortener.links.link import Link
 from urlshortener.links.selection import (
@@ -74,6 +74,8 @@ class SqlLinkLists:
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
             return await self._search(query)
+        if query.can_use_unclicked_order:
+            return _Found(await self._read_in_order(query, [query.filter.without_indexes()]))
         is_fast = query.sort == CREATED and not has_filter
         return _Found(await self._read_in_order(query, query.filter.all(), is_fast=is_fast))
 
@@ -103,7 +105,7 @@ class SqlLinkLists:
         """Check links in the order of the list. Return None if too few of them match to fill the page."""
         rows: Rows = []
         # The indexes of states, creators and spaces are in the order of creation, so they can narrow such a scan.
-        narrowed = query.filter.rest() if query.sort == CREATED else []
+        narrowed = query.filter.rest() if query.sort == CREATED and not query.can_use_unclicked_order else []
         for part in index_ranges(query):
             found = await self._scan_range(replace(query, limit=query.limit - len(rows)), part.where(narrowed), sample)
             if found is None:
@@ -168,14 +170,18 @@ class SqlLinkLists:
             return await self._count(_select_matches(await self._for_all_matches(sample)))
         if conditions.terms:
             return len(await self.find_codes(selection, limit))
+        if conditions.can_use_unclicked_links:  # it rarely has an extra row, and checking each link would be slow
+            return await self._count(select(unclicked_links.c.id).where(*conditions.in_unclicked_links()), limit)
         return await self._count(_select_matches(conditions.all()), limit)
 
     async def _for_all_matches(self, sample: FilterSample) -> Conditions:
         """Return the conditions that find all matches fastest."""
         conditions, checked = sample.filter, sample.terms_to_check
-        if checked == conditions.terms and await self._needs_scan(conditions.selection):
+        if checked != conditions.terms:
+            return conditions.all(checked)
+        if await self._needs_scan(conditions.selection):
             return conditions.for_scan()
-        return conditions.all(checked)
+        return conditions.among_unclicked_links() if conditions.can_use_unclicked_links else conditions.all(checked)
 
     async def _needs_scan(self, selection: LinkFilter) -> bool:
         """Whether a full scan is fastest. Assumes that no term uses its index."""

@@ -10,7 +10,7 @@ from typing import Any
 
 from sqlalchemy import Column, ColumnElement, FromClause, Select, exists, func, literal, select, tuple_
 
-from urlshortener.database.schema import UtcTime, link_clicks, link_tags, link_tags_by_change, links
+from urlshortener.database.schema import UtcTime, link_clicks, link_tags, link_tags_by_change, links, unclicked_links
 from urlshortener.links.selection import CHANGED, CLICKS, CREATED, DELETED, LAST_CLICK, PageCursor
 from urlshortener.links.sql_selection import IS_NOT_DELETED, Conditions, FilterConditions
 
@@ -53,6 +53,11 @@ class ListQuery:
         if self.sort == CHANGED and self.filter.selection.codes is not None:  # this index has no codes
             return False
         return self.sort in _ORDERS_OF_TAGS and self.filter.can_use_link_tags
+
+    @property
+    def can_use_unclicked_order(self) -> bool:
+        """Whether `unclicked_links` has the matches in the order of this list."""
+        return self.sort == CREATED and self.filter.can_use_unclicked_links
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +102,11 @@ def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
         table = tag_value.table
         rows = select(*columns, tag_value).join_from(table, links, links.c[tag_unique.key] == tag_unique)
         return [IndexRange((tag_value, tag_unique), query.filter.in_link_tags(table), rows).after(after)]
+    if query.can_use_unclicked_order:
+        created_at, link_id = unclicked_links.c["created_at", "id"]
+        rows = select(*columns, created_at) if query.is_sorted else select(*columns)
+        rows = rows.join_from(unclicked_links, links, links.c.id == link_id)
+        return [IndexRange((created_at, link_id), query.filter.in_unclicked_links(), rows).after(after)]
     key = value, _ = _ORDERS[sort]
     if sort in (CREATED, CHANGED):
         rows = select(*columns, value) if query.is_sorted else select(*columns)  # parsing timestamps is slow

@@ -18,14 +18,16 @@ from urlshortener.database.schema import (
     IS_IN_OTHER_SPACE,
     SEARCHED_LENGTH,
     SEARCHED_TEXT,
+    link_clicks,
     link_tags,
     links,
+    unclicked_links,
     without_index,
 )
 from urlshortener.database.search import TRIGRAM_LENGTH, Expansions, LinkSearch, SearchScope
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
-from urlshortener.links.selection import ACTIVE, ALL, DELETED, DISABLED, EXPIRED, SCHEDULED, LinkFilter
+from urlshortener.links.selection import ACTIVE, ALL, DELETED, DISABLED, EXPIRED, SCHEDULED, UNCLICKED, LinkFilter
 from urlshortener.links.target_url import escaped_spellings
 from urlshortener.principal import FIRST_SPACE
 
@@ -45,6 +47,8 @@ _TERMS: Sequence[Term] = ("text", "tag", "domain")
 _TAGS = type_coerce(links.c.tags, Text)
 _HAS_SHORT_TARGET = func.length(links.c.target) <= SEARCHED_LENGTH
 _SAMPLED = links.alias("sampled")
+# With NOT EXISTS, PostgreSQL might read the clicks of all links in order to check a few.
+_CLICKS = select(link_clicks.c.clicks).where(link_clicks.c.code == links.c.code).correlate(links).scalar_subquery()
 _MAX_LOOKED_UP_WORDS = 3  # each further word would multiply the number of spellings
 _CACHE_SIZE = 8  # a list and its total need the same conditions in several statements, and building them is slow
 
@@ -93,6 +97,13 @@ class FilterConditions:
     def can_use_link_tags(self) -> bool:
         """Whether `in_link_tags` selects a row for every match."""
         return self.selection.tag is not None and self.selection.space is not None and self.selection.state != DELETED
+
+    @property
+    def can_use_unclicked_links(self) -> bool:
+        """Whether `in_unclicked_links` selects a row for every match, and no field has a better index."""
+        selection = self.selection
+        has_better_index = any(value is not None for value in (selection.codes, selection.target, selection.created_by))
+        return selection.state == UNCLICKED and selection.space is not None and not has_better_index
 
     @property
     def has_single_word(self) -> bool:
@@ -159,6 +170,14 @@ class FilterConditions:
         if self.selection.codes is None:
             return has_tag
         return [*self._codes(table.c.code), without_index(and_(*has_tag))]  # the index of codes is faster
+
+    def in_unclicked_links(self) -> Conditions:
+        """Return conditions for `unclicked_links`: the space and the dates of the filter."""
+        return [unclicked_links.c.space == self.selection.space, *self._dates(unclicked_links)]
+
+    def among_unclicked_links(self) -> Conditions:
+        """Return conditions for all matches, which are read from `unclicked_links`. This is fast if it has few rows."""
+        return [links.c.id.in_(select(unclicked_links.c.id).where(*self.in_unclicked_links())), self.without_indexes()]
 
     def without_indexes(self) -> ColumnElement[bool]:
         """Return one condition for all matches, for which the database uses no index."""
@@ -228,12 +247,12 @@ class FilterConditions:
         state = self.selection.state
         return [] if state is None or state == DELETED else [_has_state(state, self.now)]
 
-    def _dates(self) -> Conditions:
+    def _dates(self, table: Table = links) -> Conditions:
         conditions = []
         if self.selection.created_after is not None:
-            conditions.append(links.c.created_at >= self.selection.created_after)
+            conditions.append(table.c.created_at >= self.selection.created_after)
         if self.selection.created_before is not None:
-            conditions.append(links.c.created_at < self.selection.created_before)
+            conditions.append(table.c.created_at < self.selection.created_before)
         return conditions
 
     def _fields(self) -> Conditions:
@@ -318,4 +337,5 @@ def _has_state(state: str, now: datetime) -> ColumnElement[bool]:
         SCHEDULED: and_(links.c.enabled, ~has_expired, links.c.starts_at > now),
         # Most links are active. Without this hint, SQLite would expect few matches.
         ACTIVE: without_index(and_(links.c.enabled, ~has_expired, has_started)),
+        UNCLICKED: without_index(func.coalesce(_CLICKS, 0) <= 0),
     }[state]

@@ -41,16 +41,9 @@ async def _rows(read_clicks: ReadClicks, principal: Principal, listed: Sequence[
 
 
 async def export_links(
-    links: LinkService,
-    principal: Principal,
-    selection: LinkFilter,
-    sort: str,
-    origin: str,
-    *,
-    read_clicks: ReadClicks,
-    start: PageCursor | None = None,
+    links: LinkService, principal: Principal, selection: LinkFilter, sort: str, origin: str, *, read_clicks: ReadClicks
 ) -> StreamingResponse:
-    """Return the links that match the filter and come after `start`. Only one page of links is in memory at a time.
+    """Return all links that match the filter. Only one page of links is in memory at a time.
 
     The first page is read before the response begins, so that an error can still change the status.
     """
@@ -69,7 +62,7 @@ async def export_links(
                 await asyncio.sleep(backoff.next_seconds())
         return await read(after)
 
-    first = await read(start)
+    first = await read(None)
 
     async def parts() -> AsyncIterator[str]:
         yield _BYTE_ORDER_MARK + format_rows([EXPORTED_COLUMNS])

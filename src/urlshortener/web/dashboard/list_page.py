@@ -177,13 +177,11 @@ class ListPages:
         """Send the links with the codes in the URL, or all links that match its filters, as a CSV file."""
         origin = self._public_url.of(request.scope)
         view = ListView.read(request.query_params, origin, reader_zone(request))
-        selection, start = view.selection, view.start
+        selection = view.selection
         if codes := request.query_params.getlist("code"):
-            selection, start = LinkFilter(codes=tuple(codes[:LINKS_ON_A_PAGE])), None
+            selection = LinkFilter(codes=tuple(codes[:LINKS_ON_A_PAGE]))
         clicks = ExportedClicks(self._links, self._analytics)
-        response = await export_links(
-            self._links, principal, selection, view.order, origin, read_clicks=clicks.read, start=start
-        )
+        response = await export_links(self._links, principal, selection, view.sort, origin, read_clicks=clicks.read)
         if filters := [name for name in (view.tag, view.domain, view.q, view.state) if name]:
             response.headers.update(csv_headers(["links", *filters]))
         return response
@@ -221,8 +219,8 @@ class ListPages:
     ) -> Response:
         origin = self._public_url.of(request.scope)
         view = ListView.read(request.query_params, origin, reader_zone(request))
-        after = parse_cursor(view.after, view.order) if view.after else view.start
-        page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.order)
+        after = parse_cursor(view.after, view.sort) if view.after else None
+        page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.sort)
         total, counts = await asyncio.gather(
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),
@@ -262,7 +260,7 @@ class ListPages:
             states=STATES,
             sorts=SORTS,
             periods=LIST_PERIODS,
-            next_url=page.next and view.url(after=format_cursor(page.next, view.order)),
+            next_url=page.next and view.url(after=format_cursor(page.next, view.sort)),
             origin=origin,
             zone=reader_zone(request),
             now=self._now(),
@@ -289,11 +287,8 @@ class ListPages:
         return message_of(action, count, existing if len(existing) == len(codes) else (), tag if is_listed else "")
 
     async def _count(self, principal: Principal, view: ListView, page: LinkPage) -> int | None:
-        """How many links match the filters. None without filters, and while the links cannot be counted.
-
-        Also None if the view skips the links with clicks, because "All links that match" would include them.
-        """
-        if view.selection == ALL or view.start:
+        """How many links match the filters. None without filters, and while the links cannot be counted."""
+        if view.selection == ALL:
             return None
         if page.total is not None:
             return page.total

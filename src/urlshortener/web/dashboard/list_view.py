@@ -25,8 +25,8 @@ from urlshortener.links.selection import (
     EXPIRED,
     LAST_CLICK,
     SCHEDULED,
+    UNCLICKED,
     LinkFilter,
-    PageCursor,
     search_words,
 )
 from urlshortener.links.target_url import normalise_domain
@@ -34,8 +34,6 @@ from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
 
 LINKS_ON_A_PAGE = 25  # also the most that can be selected
-UNCLICKED = "unclicked"  # the end of the order by clicks; not a filter, see docs/decisions/0019-finding-links.md
-_AFTER_CLICKED_LINKS = PageCursor(1, "")
 _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
@@ -46,6 +44,7 @@ STATES = {
     SCHEDULED: Message("Scheduled"),
     EXPIRED: Message("Expired"),
     DISABLED: Message("Disabled"),
+    UNCLICKED: Message("Without clicks"),
     DELETED: Message("Deleted"),
 }
 PERIODS = {"": Message("30 days"), "7d": Message("7 days")}
@@ -54,7 +53,6 @@ SORTS = {
     CHANGED: Message("Last changed"),
     CLICKS: Message("Most clicks in total"),
     LAST_CLICK: Message("Last click"),
-    UNCLICKED: Message("Only without clicks"),
 }
 
 
@@ -82,6 +80,8 @@ class ListView:
         If the search text is a short URL at `origin`, it is replaced with its code.
         """
         state, sort, period = (query.get(name, "") for name in ("state", "sort", "period"))
+        if state == UNCLICKED and sort in (CLICKS, LAST_CLICK):  # these links have no clicks to sort by
+            sort = CREATED
         text = code_or_text(query.get("q", "").replace("\0", " ").strip(), origin)
         return cls(
             text[:_MAX_SEARCH_LENGTH],
@@ -114,7 +114,7 @@ class ListView:
 
     @property
     def is_filtered(self) -> bool:
-        return bool(self.q or self.state or self.has_other_filters or self.sort == UNCLICKED)
+        return bool(self.q or self.state or self.has_other_filters)
 
     @property
     def has_other_filters(self) -> bool:
@@ -141,16 +141,6 @@ class ListView:
             created_after=self._midnight(self.since),
             created_before=self._midnight(self.until and self.until + timedelta(days=1)),
         )
-
-    @property
-    def order(self) -> str:
-        """The order in which to read links from `LinkService`."""
-        return CLICKS if self.sort == UNCLICKED else self.sort
-
-    @property
-    def start(self) -> PageCursor | None:
-        """The position after which the first page begins, or None if no links are skipped."""
-        return _AFTER_CLICKED_LINKS if self.sort == UNCLICKED else None
 
     def _midnight(self, day: date | None) -> datetime | None:
         return None if day is None else datetime.combine(day, time(), self.zone)
