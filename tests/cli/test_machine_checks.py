@@ -123,9 +123,9 @@ async def test_a_local_or_unencrypted_public_url_is_reported(tmp_path: Path, url
 
 
 async def test_doctor_reports_whether_the_service_answers(running: System, tmp_path: Path) -> None:
-    assert f"ok     service: answers at {running.shortener}" in running.shortener_process.ask("doctor").stdout
+    assert f"ok     service: is responding at {running.shortener}" in running.shortener_process.ask("doctor").stdout
     findings = await doctor.examine(Settings.read({"DATA_DIR": str(tmp_path), "SHORTENER_PORT": "9"}))
-    assert _has(findings, Level.NOTE, "service: does not answer at http://127.0.0.1:9")
+    assert _has(findings, Level.NOTE, "service: is not responding at http://127.0.0.1:9")
 
 
 @pytest.mark.parametrize(

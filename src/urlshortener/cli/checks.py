@@ -42,10 +42,10 @@ async def check_service(settings: Settings) -> list[Finding]:
         return []
     url = local_url(settings, settings.shortener_port)
     if await service_answers(url):
-        advice = Message("The other checks use this shell's environment variables. The service may have others.")
-        return [ok(Message("service"), Message("answers at %(url)s", url=url), advice)]
-    advice = Message("Start it with `urlshortener run`. If it is running, use the same environment variables here.")
-    return [note(Message("service"), Message("does not answer at %(url)s", url=url), advice)]
+        advice = Message("The other checks use this shell's environment variables. The service may use different values.")
+        return [ok(Message("service"), Message("is responding at %(url)s", url=url), advice)]
+    advice = Message("Start it with `urlshortener run`. If it is running, run `doctor` with its environment variables.")
+    return [note(Message("service"), Message("is not responding at %(url)s", url=url), advice)]
 
 
 async def check_links(settings: Settings) -> list[Finding]:

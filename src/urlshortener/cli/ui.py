@@ -67,7 +67,7 @@ def _dashboard_url(settings: Settings) -> str:
 
 
 async def service_answers(url: str) -> bool:
-    """Return whether `/health` at this URL responds like that of our services, within a few seconds."""
+    """Return whether `/health` at this URL identifies one of our services, within a few seconds."""
     try:
         async with asyncio.timeout(_ANSWER_SECONDS):
             answer = await http_get(url, "/health")
