@@ -57,7 +57,7 @@ async def test_the_list_shows_the_clicks_of_each_link(
     ("created_at", "zone", "shown"),
     [
         ("2026-11-21T20:00Z", "UTC", "Nov 21"),
-        ("2026-11-22T20:00Z", "UTC", "yesterday"),
+        ("2026-11-22T20:00Z", "UTC", "yesterday, 20:00"),
         ("2026-11-22T20:00Z", "Asia/Tokyo", "today, 05:00"),
         ("2025-12-31T20:00Z", "UTC", "Dec 31, 2025"),
         ("2025-12-31T20:00Z", "Asia/Tokyo", "Jan 1"),

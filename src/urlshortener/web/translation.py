@@ -138,12 +138,12 @@ def local_date(at: datetime, zone: tzinfo) -> str:
 
 
 def recent_date(at: datetime, zone: tzinfo, now: datetime) -> str:
-    """Format a time as `today, 14:05`, as `yesterday`, or else as a date. The current year is left out."""
+    """Format a time as `today, 14:05`, as `yesterday, 23:50`, or else as a date. The current year is left out."""
     local, today = at.astimezone(zone), now.astimezone(zone).date()
     if local.date() == today:
         return translate(Message("today, %(time)s", time=format(local, "%H:%M")))
     if (today - local.date()).days == 1:
-        return translate(Message("yesterday"))
+        return translate(Message("yesterday, %(time)s", time=format(local, "%H:%M")))
     return _format_day(local.date(), DAY_AND_MONTH if local.year == today.year else _DATE, _LANGUAGE.get())
 
 
