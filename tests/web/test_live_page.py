@@ -32,6 +32,7 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     page = text_of(await browser.get("/ui/live"))
     assert "Counting is up to date" in page and "Clicks today3" in page
     assert "Redirected 3 Waiting to be counted 0 Counted 3 Redis ok" in page
+    assert "3 clicks in the last 24 hours" in page
 
     assert "data-problem" not in (await browser.get("/ui/live")).text
 
