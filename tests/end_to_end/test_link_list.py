@@ -522,6 +522,19 @@ def test_a_phone_shows_the_code_the_title_and_the_target_on_separate_lines(chrom
         expect(page.locator(".links .target")).to_be_visible()
 
 
+def test_titles_are_aligned_and_do_not_shorten_targets_in_a_wide_window(chromium: Browser, system: System) -> None:
+    titles = {"abc": "Short", "a-much-longer-code": "A long title that leaves no room for the target"}
+    for code, title in titles.items():
+        create_link(system, "https://example.com/events/open-day", code=code, title=title, tags=["aligned"])
+    with new_page(chromium, viewport={"width": 1280, "height": 800}) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?tag=aligned")
+        first, second = page.locator(".links .title").evaluate_all("(all) => all.map((title) => title.offsetLeft)")
+        assert first == second
+        texts = page.locator(".links .title, .links .target > span")
+        assert texts.evaluate_all("(all) => all.map((text) => text.scrollWidth <= text.clientWidth)") == [True] * 4
+
+
 def test_export_is_disabled_while_a_search_has_no_results(chromium: Browser, system: System) -> None:
     code = create_link(system)
     with new_page(chromium) as page:
