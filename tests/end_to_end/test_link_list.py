@@ -333,6 +333,18 @@ def test_the_row_keeps_the_focus_after_an_action_at_the_top_of_the_page(chromium
         expect(page.get_by_role("listitem").filter(has_text=code)).to_be_focused()
 
 
+def test_closing_the_last_section_of_the_form_keeps_the_focus_on_a_phone(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        page.locator("#url").fill("https://example.com/")
+        first, last = page.get_by_text("Title, tags, expiry"), page.get_by_text("Subpages, parameters")
+        for summary in (first, last, first, last):
+            summary.press("Enter")
+        expect(page.locator(".shorten [open]")).to_have_count(0)
+        expect(last).to_be_visible()
+        expect(last).to_be_focused()
+
+
 def test_an_action_keeps_only_edited_sections_of_the_form_open(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 1)

@@ -184,7 +184,7 @@ document.addEventListener("htmx:confirm", (event) => {
   if (isSendingForm()) event.preventDefault();
 });
 
-// A double click on a control is one action, even if its first half has put something else under the pointer.
+// A double click on a control is one action, even if the first click has put something else under the pointer.
 // Its second `mousedown` is ignored too, because it would move the focus.
 let clickedControl;
 for (const name of ["mousedown", "click"]) {
