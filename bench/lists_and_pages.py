@@ -93,6 +93,14 @@ _ORDERS_AND_TOTALS = {
 _SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
     "a search that matches 1 link in 4, all without clicks, most clicks": "/ui?q=unused&sort=clicks",
 }
+_FEW_UNCLICKED_PAGES = {
+    "links without clicks, if only 1 in 1,000 has none": "/ui?state=unclicked",
+    "a search that matches all of these links": "/ui?state=unclicked&q=newsletter",
+}
+_CLICK_ALMOST_ALL = (
+    "INSERT INTO link_clicks (code, clicks, last_click_at) "
+    "SELECT code, 1, created_at FROM links WHERE code < 'ffc' ON CONFLICT DO NOTHING"
+)
 _SEARCHES = 400
 
 
@@ -102,15 +110,19 @@ def measure(run: Run) -> None:
     service = _with_sqlite(run, count)
     _measure_all(run, "SQLite", service, service, count)
     compare_redirects(run, "One process", service, service, list(_pages(count).values()))
+    _run_in_sqlite(service, _CLICK_ALMOST_ALL)
+    _measure(run, "SQLite, page", service, _FEW_UNCLICKED_PAGES, _FAST_MS)
     service.close()
     run.log(f"creating {count:,} links in PostgreSQL")
-    settings = _with_postgresql(run, count)
+    settings, database = _with_postgresql(run, count)
     shortener, analytics = run.start(Service("shortener", settings)), run.start(Service("analytics", settings))
     _measure_all(run, "PostgreSQL", shortener, analytics, count)
     analytics.close()
     analytics = run.start(Service("analytics", settings), cores.LOAD)
     _wait_for_tag_sums(run, "PostgreSQL, adding up all tags again", analytics)
     compare_redirects(run, "Two services", shortener, analytics, list(_pages(count).values()))
+    _run_in_postgresql(run, database, _CLICK_ALMOST_ALL)
+    _measure(run, "PostgreSQL, page", analytics, _FEW_UNCLICKED_PAGES, _FAST_MS)
 
 
 def _measure_all(run: Run, database: str, api: Service, pages: Service, count: int) -> None:
@@ -238,6 +250,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "two words, 60,000 matches, all old": "/ui?q=newsletter+imported",
         "most clicks": "/ui?sort=clicks",
         "links without clicks": "/ui?state=unclicked",
+        "links without clicks, with a tag of 1 link in 4": "/ui?state=unclicked&tag=unused",
         "a tag of 1 link in 8, most clicks": "/ui?tag=shop&sort=clicks",
         "a tag of 1 link in 4, all without clicks, most clicks": "/ui?tag=unused&sort=clicks",
         "a tag of 60,000 old links, last changed": "/ui?tag=imported&sort=changed",
@@ -279,18 +292,27 @@ def _with_sqlite(run: Run, count: int) -> Service:
     folder = service.folder / "data"
     migrate({"DATA_DIR": str(folder)})
     links.fill_sqlite(folder / "links.db", count)
-    with contextlib.closing(sqlite3.connect(folder / "links.db")) as connection:
-        connection.executescript(";".join(_tags_and_totals(count)))
+    _run_in_sqlite(service, *_tags_and_totals(count))
     asyncio.run(_store_days(Settings.read({"DATA_DIR": str(folder)}), count, open_days=_DAYS))
     return run.start(service, what="urlshortener run")
 
 
-def _with_postgresql(run: Run, count: int) -> Mapping[str, str]:
+def _with_postgresql(run: Run, count: int) -> tuple[Mapping[str, str], str]:
+    """Return the settings for the services, and the name of the database."""
     fresh = run.settings()
     links.fill_postgresql(run.postgresql(), fresh.database, count)
     asyncio.run(_store_days(Settings.read(fresh.settings), count, open_days=_DAYS_IN_REDIS))
-    run.postgresql().run_sql(*_tags_and_totals(count), "VACUUM ANALYZE", database=fresh.database, limit_seconds=600)
-    return fresh.settings
+    _run_in_postgresql(run, fresh.database, *_tags_and_totals(count))
+    return fresh.settings, fresh.database
+
+
+def _run_in_sqlite(service: Service, *statements: str) -> None:
+    with contextlib.closing(sqlite3.connect(service.folder / "data" / "links.db")) as connection:
+        connection.executescript(";".join(statements))
+
+
+def _run_in_postgresql(run: Run, database: str, *statements: str) -> None:
+    run.postgresql().run_sql(*statements, "VACUUM ANALYZE", database=database, limit_seconds=900)
 
 
 async def _store_days(settings: Settings, count: int, open_days: int) -> None:
