@@ -4,15 +4,17 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
 import pytest
+import sqlalchemy as sa
 
 from tests.local_servers.postgresql import Postgresql
 from urlshortener.database import postgresql, sqlite
-from urlshortener.database.base import ChangeListener, Database
+from urlshortener.database.base import ChangeListener, Database, fetch_all
 from urlshortener.database.postgresql import PostgresqlDatabase
 from urlshortener.database.postgresql_connect import Servers
 from urlshortener.database.sqlite import SqliteDatabase
@@ -120,3 +122,11 @@ def postgresql_store(
 
 def sqlite_store(path: Path) -> SqlLinkRepository:
     return SqlLinkRepository(SqliteDatabase(path))
+
+
+async def read(database: Database, statement: sa.Executable) -> set[tuple[Any, ...]]:
+    return set(map(tuple, await database.read(partial(fetch_all, statement=statement))))
+
+
+async def write(database: Database, statement: sa.Executable) -> None:
+    await database.write(lambda connection: connection.execute(statement))

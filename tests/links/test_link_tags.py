@@ -3,7 +3,6 @@
 import asyncio
 import random
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -12,10 +11,10 @@ import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from tests.links.recording_database import RecordingDatabase
-from tests.links.stores import NOW, draft, later, migrated_database, opened
+from tests.links.stores import NOW, draft, later, migrated_database, opened, read, write
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
-from urlshortener.database.base import Database, fetch_all
+from urlshortener.database.base import Database
 from urlshortener.database.schema import link_clicks, link_tags, link_tags_by_change, links
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import Change
@@ -24,14 +23,6 @@ from urlshortener.links.sql_repository import SqlLinkRepository
 
 _NEVER = datetime(1970, 1, 1, tzinfo=UTC)
 _TAGS = "sale", "2027", '7" größe', "null"
-
-
-async def read(database: Database, statement: sa.Executable) -> set[tuple[Any, ...]]:
-    return set(map(tuple, await database.read(partial(fetch_all, statement=statement))))
-
-
-async def write(database: Database, statement: sa.Executable) -> None:
-    await database.write(lambda connection: connection.execute(statement))
 
 
 async def expected_rows(database: Database) -> set[tuple[Any, ...]]:

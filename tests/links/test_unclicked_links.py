@@ -1,4 +1,4 @@
-"""The table `unclicked_links` has the links without clicks, whatever is changed."""
+"""The table `unclicked_links` stays in sync with the links and their clicks."""
 
 import random
 from pathlib import Path
@@ -8,8 +8,7 @@ import pytest
 import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from tests.links.stores import NOW, draft, later, migrated_database, opened
-from tests.links.test_link_tags import read, write
+from tests.links.stores import NOW, draft, later, migrated_database, opened, read, write
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.database.base import Database

@@ -362,7 +362,7 @@ link_tags_by_change = Table(
 )
 
 # The links without clicks by people, except deleted ones. Triggers fill it from `links` and `link_clicks` (migration
-# 0037). In rare cases it has another link too, so lists must also check `link_clicks`.
+# 0037). It can contain stale rows, so lists must also check `link_clicks`.
 unclicked_links = Table(
     "unclicked_links",
     MetaData(),

@@ -231,7 +231,10 @@ class LinkRepository(Protocol):
         ...
 
     async def count(self, selection: LinkFilter = ALL, limit: int | None = None) -> int:
-        """Count the links that match the filter. Counting stops at `limit`, which is faster if many links match."""
+        """Count the links that match the filter. Counting stops at `limit`, which is faster if many links match.
+
+        With a limit and the state UNCLICKED, the result may be slightly too high.
+        """
         ...
 
     async def clicks(self, codes: Collection[str]) -> Mapping[str, ClickTotal]:

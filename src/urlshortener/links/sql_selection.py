@@ -48,7 +48,7 @@ _TAGS = type_coerce(links.c.tags, Text)
 _HAS_SHORT_TARGET = func.length(links.c.target) <= SEARCHED_LENGTH
 _SAMPLED = links.alias("sampled")
 # With NOT EXISTS, PostgreSQL might read the clicks of all links in order to check a few.
-_CLICKS = select(link_clicks.c.clicks).where(link_clicks.c.code == links.c.code).correlate(links).scalar_subquery()
+_CLICK_COUNT = select(link_clicks.c.clicks).where(link_clicks.c.code == links.c.code).correlate(links)
 _MAX_LOOKED_UP_WORDS = 3  # each further word would multiply the number of spellings
 _CACHE_SIZE = 8  # a list and its total need the same conditions in several statements, and building them is slow
 
@@ -175,7 +175,7 @@ class FilterConditions:
         """Return conditions for `unclicked_links`: the space and the dates of the filter."""
         return [unclicked_links.c.space == self.selection.space, *self._dates(unclicked_links)]
 
-    def among_unclicked_links(self) -> Conditions:
+    def via_unclicked_table(self) -> Conditions:
         """Return conditions for all matches, which are read from `unclicked_links`. This is fast if it has few rows."""
         return [links.c.id.in_(select(unclicked_links.c.id).where(*self.in_unclicked_links())), self.without_indexes()]
 
@@ -337,5 +337,5 @@ def _has_state(state: str, now: datetime) -> ColumnElement[bool]:
         SCHEDULED: and_(links.c.enabled, ~has_expired, links.c.starts_at > now),
         # Most links are active. Without this hint, SQLite would expect few matches.
         ACTIVE: without_index(and_(links.c.enabled, ~has_expired, has_started)),
-        UNCLICKED: without_index(func.coalesce(_CLICKS, 0) <= 0),
+        UNCLICKED: without_index(func.coalesce(_CLICK_COUNT.scalar_subquery(), 0) <= 0),
     }[state]
