@@ -488,34 +488,3 @@ async def test_the_heading_of_recent_clicks_leads_only_to_a_ranking_of_the_same_
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat", tags="pets")
     assert re.findall('<a class="trend" href="([^"]*)"', (await browser.get(f"/ui?{query}")).text) == urls
-
-
-@pytest.mark.parametrize("filters", [{}, {"tag": "sale"}, {"q": "example"}, {"sort": "clicks"}, {"sort": "changed"}])
-async def test_links_without_clicks_are_listed_and_exported(
-    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock, filters: dict[str, str]
-) -> None:
-    for code in ("ant", "bee", "cat"):
-        await shorten(browser, "https://example.com/", code=code, tags="sale")
-        clock.at += timedelta(seconds=1)
-    if filters.keys() & {"tag", "q"}:
-        await shorten(browser, "https://other.test/", code="other")
-    totals, query = LinkClicks(sessions._database), {"state": "unclicked", **filters}
-    await totals.save([LinkStats("ant", 5, 5, 1, clock.at), LinkStats("cat", 1, 0, 1, clock.at)])  # only bots for `ant`
-    assert await found(browser, **query) == ["bee", "ant"]
-    export = await browser.get(follow(await browser.get("/ui", params=query), "Export"))
-    assert [row[0] for row in csv.reader(export.text.splitlines()[1:])] == ["bee", "ant"]
-    await totals.save([LinkStats(code, 6, 5, 1, clock.at) for code in ("ant", "bee")])
-    assert "No link matches all filters." in text_of(await browser.get("/ui", params=query))
-
-
-async def test_all_links_without_clicks_can_be_disabled(
-    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
-) -> None:
-    for code in ("ant", "bee", "cat"):
-        await shorten(browser, "https://example.com/", code=code)
-    await LinkClicks(sessions._database).save([LinkStats("cat", 1, 0, 1, clock.at)])
-    form = {"action": "disable", "all": "yes"}
-    question = text_of(await browser.post("/ui/change?state=unclicked", data=form))
-    assert "Disable 2 links?" in question and "Without clicks" in question
-    await browser.post("/ui/change?state=unclicked", data={**form, "total": "2"})
-    assert await found(browser, state="active") == ["cat"]

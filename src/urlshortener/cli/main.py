@@ -15,7 +15,7 @@ import uvloop
 
 from urlshortener import __version__
 from urlshortener.errors import ConfigError, InvalidRequest, Unavailable
-from urlshortener.links.selection import STATES
+from urlshortener.links.selection import STATES, UNCLICKED
 from urlshortener.principal import Role
 from urlshortener.server.garbage_collection import collect_rarely
 from urlshortener.settings import TABLE, Settings
@@ -191,7 +191,11 @@ def _add_change(parser: argparse.ArgumentParser) -> None:
     text = "links that this person or API key has created, such as ana@example.org or 'key newsletter'"
     links.add_argument("--created-by", action=_StoreOnce, metavar="NAME", help=text)
     links.add_argument(
-        "--state", action=_StoreOnce, choices=STATES, metavar="STATE", help="links in this state: %(choices)s"
+        "--state",
+        action=_StoreOnce,
+        choices=[*STATES, UNCLICKED],
+        metavar="STATE",
+        help="links in this state: %(choices)s",
     )
     links.add_argument("--created-after", action=_StoreOnce, metavar="TIME", help="links created at TIME or later")
     links.add_argument("--created-before", action=_StoreOnce, metavar="TIME", help="links created before TIME")

@@ -92,11 +92,11 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
         """List links, by default the newest first."""
         short_origin = public_url.of(request.scope)
         principal = request.state.principal
-        after = None if cursor is None else parse_cursor(cursor, query.sort)
-        page = await links.list(principal, limit, after, query.selection, query.sort)
+        after = None if cursor is None else parse_cursor(cursor, query.effective_sort)
+        page = await links.list(principal, limit, after, query.selection, query.effective_sort)
         answer: dict[str, object] = {
             "items": [ShortLink.of(link, short_origin) for link in page.links],
-            "next_cursor": None if page.next is None else format_cursor(page.next, query.sort),
+            "next_cursor": None if page.next is None else format_cursor(page.next, query.effective_sort),
         }
         if total:
             answer["total"] = await links.count(principal, query.selection)
@@ -107,7 +107,7 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
         """Download all links that match, as a CSV file that can be imported again."""
         origin = public_url.of(request.scope)
         return await export_links(
-            links, request.state.principal, query.selection, query.sort, origin, read_clicks=links.clicks
+            links, request.state.principal, query.selection, query.effective_sort, origin, read_clicks=links.clicks
         )
 
     @router.get("/{code}", responses=problems(400, 401, 404, 422, 503))

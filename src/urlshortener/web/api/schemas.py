@@ -16,7 +16,7 @@ from pydantic import BeforeValidator, FailFast, Field, PlainValidator, Validatio
 from urlshortener.errors import InvalidRequest
 from urlshortener.link_key import domain_of
 from urlshortener.links.link import Link
-from urlshortener.links.selection import MIN_SEARCH_LENGTH, LinkFilter
+from urlshortener.links.selection import MIN_SEARCH_LENGTH, LinkFilter, effective_sort
 from urlshortener.links.validation import NewLink
 from urlshortener.web.api.problem_schema import OMITTED, Problem
 from urlshortener.web.api.request_body import RequestBody, parse_json_items
@@ -225,6 +225,9 @@ class ShortLink:
         )
 
 
+STATE_FILTER = "Only links in this state. unclicked: links without clicks by people, updated once a minute."
+
+
 @dataclass(frozen=True, slots=True)
 class LinkQuery:
     """The query parameters that select and sort links."""
@@ -248,11 +251,15 @@ class LinkQuery:
         str | None, Query(description="Only links that this person or API key has created, as in the history.")
     ] = None
     state: Annotated[
-        Literal["active", "scheduled", "expired", "disabled", "deleted"] | None,
-        Query(description="Only links in this state."),
+        Literal["active", "scheduled", "expired", "disabled", "unclicked", "deleted"] | None,
+        Query(description=STATE_FILTER),
     ] = None
     created_after: Annotated[Time | None, Query(description="Only links created at this time or later.")] = None
     created_before: Annotated[Time | None, Query(description="Only links created before this time.")] = None
+
+    @property
+    def effective_sort(self) -> str:
+        return effective_sort(self.state, self.sort)
 
     @property
     def selection(self) -> LinkFilter:

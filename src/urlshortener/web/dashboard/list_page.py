@@ -181,7 +181,9 @@ class ListPages:
         if codes := request.query_params.getlist("code"):
             selection = LinkFilter(codes=tuple(codes[:LINKS_ON_A_PAGE]))
         clicks = ExportedClicks(self._links, self._analytics)
-        response = await export_links(self._links, principal, selection, view.sort, origin, read_clicks=clicks.read)
+        response = await export_links(
+            self._links, principal, selection, view.effective_sort, origin, read_clicks=clicks.read
+        )
         if filters := [name for name in (view.tag, view.domain, view.q, view.state) if name]:
             response.headers.update(csv_headers(["links", *filters]))
         return response
@@ -219,8 +221,8 @@ class ListPages:
     ) -> Response:
         origin = self._public_url.of(request.scope)
         view = ListView.read(request.query_params, origin, reader_zone(request))
-        after = parse_cursor(view.after, view.sort) if view.after else None
-        page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.sort)
+        after = parse_cursor(view.after, view.effective_sort) if view.after else None
+        page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.effective_sort)
         total, counts = await asyncio.gather(
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),
@@ -260,7 +262,7 @@ class ListPages:
             states=STATES,
             sorts=SORTS,
             periods=LIST_PERIODS,
-            next_url=page.next and view.url(after=format_cursor(page.next, view.sort)),
+            next_url=page.next and view.url(after=format_cursor(page.next, view.effective_sort)),
             origin=origin,
             zone=reader_zone(request),
             now=self._now(),

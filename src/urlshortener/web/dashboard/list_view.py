@@ -27,6 +27,7 @@ from urlshortener.links.selection import (
     SCHEDULED,
     UNCLICKED,
     LinkFilter,
+    effective_sort,
     search_words,
 )
 from urlshortener.links.target_url import normalise_domain
@@ -80,8 +81,6 @@ class ListView:
         If the search text is a short URL at `origin`, it is replaced with its code.
         """
         state, sort, period = (query.get(name, "") for name in ("state", "sort", "period"))
-        if state == UNCLICKED and sort in (CLICKS, LAST_CLICK):  # these links have no clicks to sort by
-            sort = CREATED
         text = code_or_text(query.get("q", "").replace("\0", " ").strip(), origin)
         return cls(
             text[:_MAX_SEARCH_LENGTH],
@@ -141,6 +140,10 @@ class ListView:
             created_after=self._midnight(self.since),
             created_before=self._midnight(self.until and self.until + timedelta(days=1)),
         )
+
+    @property
+    def effective_sort(self) -> str:
+        return effective_sort(self.state, self.sort)
 
     def _midnight(self, day: date | None) -> datetime | None:
         return None if day is None else datetime.combine(day, time(), self.zone)
