@@ -61,6 +61,12 @@ async def test_the_documentation_page_lists_all_routes(shortener: httpx.AsyncCli
     assert set(re.findall(r'href="#([^"]+)"', html)) <= anchors
 
 
+async def test_the_documentation_page_lists_allowed_values(shortener: httpx.AsyncClient) -> None:
+    html = (await shortener.get("/docs")).text
+    for first, second in (("created", "changed"), ("active", "scheduled"), ("if_none", "merge")):
+        assert f"One of <code>{first}</code>, <code>{second}</code>" in html
+
+
 async def test_every_example_request_in_the_documentation_passes_validation(shortener: httpx.AsyncClient) -> None:
     examples = []
     for section in (await shortener.get("/docs")).text.split("<h3>Responses</h3>"):

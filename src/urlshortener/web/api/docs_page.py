@@ -42,8 +42,15 @@ def _parameter(parameter: Mapping[str, Any]) -> dict[str, Any]:
         "name": parameter["name"],
         "place": parameter["in"],
         "required": parameter.get("required", False),
-        "words": parameter.get("description", ""),
+        "words": _description(parameter, parameter["schema"]),
     }
+
+
+def _description(described: Mapping[str, Any], schema: Mapping[str, Any]) -> str:
+    """Return the description of a parameter or field, followed by its allowed values if its schema lists them."""
+    values = [f"`{value}`" for part in schema.get("anyOf", [schema]) for value in part.get("enum", [])]
+    text: str = described.get("description", "")
+    return f"{text} One of {', '.join(values)}." if values else text
 
 
 def _body(body: Mapping[str, Any] | None, schemas: Mapping[str, Any]) -> dict[str, Any] | None:
@@ -73,7 +80,7 @@ def _schemas(schemas: Mapping[str, Any]) -> dict[str, Any]:
                     "name": field,
                     "kind": _type(described),
                     "required": field in schema.get("required", []),
-                    "words": described.get("description", ""),
+                    "words": _description(described, described),
                 }
                 for field, described in schema["properties"].items()
             ],
