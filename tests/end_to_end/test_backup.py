@@ -113,6 +113,7 @@ def test_killed_processes_leave_the_service_and_its_backups_usable(system: Syste
     assert 1 <= len(backups) <= 3  # a process may have been killed before it deleted the oldest one
     for path in backups:
         backup_format.check(path)
-    assert process.ask("restore", "--replace", str(backups[-1])).returncode == 0
+    restored = process.ask("restore", "--replace", str(backups[-1]))
+    assert restored.returncode == 0 and "they have access again" in restored.stdout
     process.start()
     assert access_count(system, code) == 3
