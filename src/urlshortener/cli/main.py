@@ -121,7 +121,7 @@ def _parser() -> argparse.ArgumentParser:
             name,
             help=description,
             description=description,
-            epilog=_settings_help(),
+            epilog="`urlshortener --help` lists the settings.",
             formatter_class=argparse.RawDescriptionHelpFormatter,
         )
         if name == "doctor":
