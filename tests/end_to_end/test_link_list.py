@@ -547,6 +547,16 @@ def test_titles_are_aligned_and_do_not_shorten_targets_in_a_wide_window(chromium
         assert texts.evaluate_all("(all) => all.map((text) => text.scrollWidth <= text.clientWidth)") == [True] * 4
 
 
+def test_dates_and_long_tags_leave_room_for_the_target(chromium: Browser, system: System) -> None:
+    tags = ["a-very-long-tag-name", "another-long-tag"]
+    create_link(system, "https://example.com/events?utm_source=newsletter", tags=tags)
+    with new_page(chromium, viewport={"width": 1030, "height": 800}) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?tag={tags[0]}&sort=changed")
+        expect(page.locator(".links").get_by_text(re.compile("^changed"))).to_be_in_viewport(ratio=1)
+        assert page.locator(".links .target > span").first.evaluate("(target) => target.clientWidth") > 80
+
+
 def test_export_is_disabled_while_a_search_has_no_results(chromium: Browser, system: System) -> None:
     code = create_link(system)
     with new_page(chromium) as page:
