@@ -42,7 +42,7 @@ async def check_service(settings: Settings) -> list[Finding]:
         return []
     url = local_url(settings, settings.shortener_port)
     if await service_answers(url):
-        advice = Message("The other checks use this shell's environment variables. The service may use different values.")
+        advice = Message("The other checks use this shell's environment variables. The service may use other values.")
         return [ok(Message("service"), Message("is responding at %(url)s", url=url), advice)]
     advice = Message("Start it with `urlshortener run`. If it is running, run `doctor` with its environment variables.")
     return [note(Message("service"), Message("is not responding at %(url)s", url=url), advice)]

@@ -37,7 +37,7 @@ ROLE_DESCRIPTIONS = {
 
 FORWARD_QUERY_LABELS = {
     IF_NONE: Message("Pass on if the target has none"),
-    MERGE: Message("Always pass on"),
+    MERGE: Message("Always pass on (the target takes precedence)"),
     NEVER: Message("Never pass on"),
 }
 
