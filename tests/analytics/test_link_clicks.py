@@ -143,6 +143,20 @@ async def test_counted_links_are_saved_after_an_outage_of_the_database(
 
 
 @pytest.mark.usefixtures("_only_counted_links")
+async def test_counted_links_are_saved_at_shutdown(
+    stats: SqliteAnalytics, database: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(maintenance, "_SAVE_SECONDS", 3600)
+    monkeypatch.setattr(maintenance, "_MAX_LAST_SAVE_SECONDS", 30)
+    await follow(stats, ["a", "b"])
+    counted_codes = {"a"}
+    async with running(maintenance.save_clicks_regularly(stats, LinkClicks(database), counted_codes)):
+        await until_saved(database, {"a": 1})
+        counted_codes.add("b")
+    await until_saved(database, {"a": 1, "b": 1})
+
+
+@pytest.mark.usefixtures("_only_counted_links")
 async def test_two_replicas_save_the_clicks_that_either_has_counted(stats: SqliteAnalytics, database: Database) -> None:
     replicas: list[set[str]] = [set(), set()]
     jobs: list[Any] = [maintenance.save_clicks_regularly(stats, LinkClicks(database), codes) for codes in replicas]

@@ -28,6 +28,7 @@ _SUM_SECONDS = 3600.0
 _RETRY_SUM_SECONDS = 60.0  # without the sums, the page of a large tag takes up to a second
 _PAUSE_BETWEEN_TAGS_SECONDS = 0.05
 _SAVE_SECONDS = 60.0
+_MAX_LAST_SAVE_SECONDS = 1.0  # at shutdown
 _LINKS_PER_STEP = 500  # a step of this size blocks other tasks for a few milliseconds
 _STEPS_PER_RUN = 20
 _PURGE_SECONDS = 60.0
@@ -103,18 +104,24 @@ async def save_clicks_regularly(
     """Every minute, copy the totals of recently followed links to the links database, until cancelled.
 
     `counted_codes` contains the codes of these links. A code is removed from the set when its totals are saved.
+    When cancelled, it tries for one more second to save the remaining ones.
 
     A process may be killed before it has saved its totals. So each run also checks another 10,000 links, sorted by
     their access counts. After the last link, it starts over. Several replicas may do this at the same time.
     """
     offset = 0
-    while True:
-        try:
-            await _save_counted(repository, link_clicks, counted_codes)
-            offset = await _save_next(repository, link_clicks, offset)
-        except Unavailable:
-            LOG.warning("clicks_not_saved")
-        await asyncio.sleep(_SAVE_SECONDS)
+    try:
+        while True:
+            try:
+                await _save_counted(repository, link_clicks, counted_codes)
+                offset = await _save_next(repository, link_clicks, offset)
+            except Unavailable:
+                LOG.warning("clicks_not_saved")
+            await asyncio.sleep(_SAVE_SECONDS)
+    finally:
+        with contextlib.suppress(TimeoutError, Unavailable):
+            async with asyncio.timeout(_MAX_LAST_SAVE_SECONDS):
+                await _save_counted(repository, link_clicks, counted_codes)
 
 
 async def _save_counted(repository: AnalyticsRepository, link_clicks: LinkClicks, counted_codes: set[str]) -> None:
@@ -124,7 +131,7 @@ async def _save_counted(repository: AnalyticsRepository, link_clicks: LinkClicks
         counted_codes.difference_update(step)  # before saving: a click that is counted meanwhile adds its code again
         try:
             await link_clicks.save(await repository.get_many(step))
-        except Unavailable:
+        except (Unavailable, asyncio.CancelledError):
             counted_codes.update(step)
             raise
 
