@@ -114,6 +114,6 @@ def test_killed_processes_leave_the_service_and_its_backups_usable(system: Syste
     for path in backups:
         backup_format.check(path)
     restored = process.ask("restore", "--replace", str(backups[-1]))
-    assert restored.returncode == 0 and "they have access again" in restored.stdout
+    assert restored.returncode == 0 and "API keys were restored too" in restored.stdout
     process.start()
     assert access_count(system, code) == 3

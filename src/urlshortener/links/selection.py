@@ -14,7 +14,7 @@ MAX_WORDS = 8  # a text with more words is searched for as a whole
 _PHRASE = re.compile(r'(?<!\S)["“„]([^"“”„]+)["“”]')  # phones type typographic quotation marks
 STATES = ACTIVE, SCHEDULED, EXPIRED, DISABLED = "active", "scheduled", "expired", "disabled"
 DELETED = "deleted"  # only in lists: deleted links can be restored, but not changed
-UNCLICKED = "unclicked"  # only in filters: not deleted, and without clicks by people; lags by about a minute
+UNCLICKED = "unclicked"  # only in filters: not deleted, and without clicks by people; usually a minute behind
 SORTS = CREATED, CHANGED, CLICKS, LAST_CLICK = "created", "changed", "clicks", "last_click"
 """The orders of a list, all descending. With `clicks` and `last_click`, links without clicks come last."""
 
@@ -53,7 +53,7 @@ ALL = LinkFilter()
 
 
 def effective_sort(state: str | None, sort: str) -> str:
-    """Return the order in which to read a list. Links without clicks tie in the orders by clicks, so use the newest."""
+    """Return the order in which to read a list. Unclicked links cannot be sorted by clicks, so use CREATED instead."""
     return CREATED if state == UNCLICKED and sort in (CLICKS, LAST_CLICK) else sort
 
 

@@ -170,8 +170,8 @@ class SqlLinkLists:
             return await self._count(_select_matches(await self._for_all_matches(sample)))
         if conditions.terms:
             return len(await self.find_codes(selection, limit))
-        if conditions.can_use_unclicked_links:  # may include stale rows, but they are rare, and checks are slow
-            return await self._count(select(unclicked_links.c.id).where(*conditions.in_unclicked_links()), limit)
+        if conditions.can_use_unclicked_table:  # stale rows are rare, and verifying each row would be slow
+            return await self._count(select(unclicked_links.c.id).where(*conditions.in_unclicked_table()), limit)
         return await self._count(_select_matches(conditions.all()), limit)
 
     async def _for_all_matches(self, sample: FilterSample) -> Conditions:
@@ -181,7 +181,7 @@ class SqlLinkLists:
             return conditions.all(checked)
         if await self._needs_scan(conditions.selection):
             return conditions.for_scan()
-        return conditions.via_unclicked_table() if conditions.can_use_unclicked_links else conditions.all(checked)
+        return conditions.via_unclicked_table() if conditions.can_use_unclicked_table else conditions.all(checked)
 
     async def _needs_scan(self, selection: LinkFilter) -> bool:
         """Whether a full scan is fastest. Assumes that no term uses its index."""

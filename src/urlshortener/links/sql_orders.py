@@ -57,7 +57,7 @@ class ListQuery:
     @property
     def can_use_unclicked_order(self) -> bool:
         """Whether `unclicked_links` has the matches in the order of this list."""
-        return self.sort == CREATED and self.filter.can_use_unclicked_links
+        return self.sort == CREATED and self.filter.can_use_unclicked_table
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +106,7 @@ def index_ranges(query: ListQuery) -> Sequence[IndexRange]:
         created_at, link_id = unclicked_links.c["created_at", "id"]
         rows = select(*columns, created_at) if query.is_sorted else select(*columns)
         rows = rows.join_from(unclicked_links, links, links.c.id == link_id)
-        return [IndexRange((created_at, link_id), query.filter.in_unclicked_links(), rows).after(after)]
+        return [IndexRange((created_at, link_id), query.filter.in_unclicked_table(), rows).after(after)]
     key = value, _ = _ORDERS[sort]
     if sort in (CREATED, CHANGED):
         rows = select(*columns, value) if query.is_sorted else select(*columns)  # parsing timestamps is slow

@@ -99,8 +99,8 @@ class FilterConditions:
         return self.selection.tag is not None and self.selection.space is not None and self.selection.state != DELETED
 
     @property
-    def can_use_unclicked_links(self) -> bool:
-        """Whether `in_unclicked_links` selects a row for every match, and no field has a better index."""
+    def can_use_unclicked_table(self) -> bool:
+        """Whether `in_unclicked_table` selects a row for every match, and no field has a better index."""
         selection = self.selection
         has_better_index = any(value is not None for value in (selection.codes, selection.target, selection.created_by))
         return selection.state == UNCLICKED and selection.space is not None and not has_better_index
@@ -171,13 +171,13 @@ class FilterConditions:
             return has_tag
         return [*self._codes(table.c.code), without_index(and_(*has_tag))]  # the index of codes is faster
 
-    def in_unclicked_links(self) -> Conditions:
+    def in_unclicked_table(self) -> Conditions:
         """Return conditions for `unclicked_links`: the space and the dates of the filter."""
         return [unclicked_links.c.space == self.selection.space, *self._dates(unclicked_links)]
 
     def via_unclicked_table(self) -> Conditions:
         """Return conditions for all matches, which are read from `unclicked_links`. This is fast if it has few rows."""
-        return [links.c.id.in_(select(unclicked_links.c.id).where(*self.in_unclicked_links())), self.without_indexes()]
+        return [links.c.id.in_(select(unclicked_links.c.id).where(*self.in_unclicked_table())), self.without_indexes()]
 
     def without_indexes(self) -> ColumnElement[bool]:
         """Return one condition for all matches, for which the database uses no index."""

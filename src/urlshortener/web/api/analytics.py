@@ -112,8 +112,8 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         """List links, those with the most clicks first.
 
         With start or end, only clicks in that period are counted. With code, only the links with these codes are
-        listed. Codes without a link are ignored. Without code, links that were never followed are left out. To find
-        them, use `GET /api/v1/urls?state=unclicked`.
+        listed. Codes without a link are ignored. Without code, links that were never followed are omitted.
+        `GET /api/v1/urls?state=unclicked` lists the links without clicks by people.
         """
         space = request.state.principal.space
         period = analytics.calendar.period(start, end) if start or end else None

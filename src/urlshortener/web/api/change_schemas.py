@@ -11,7 +11,7 @@ from urlshortener.links.link import UNCHANGED
 from urlshortener.links.selection import MIN_SEARCH_LENGTH, LinkFilter
 from urlshortener.web.api.problem_schema import OMITTED
 from urlshortener.web.api.request_body import RequestBody
-from urlshortener.web.api.schemas import MAX_BULK_BYTES, STATE_FILTER, LinkQuery, TextItems, Time
+from urlshortener.web.api.schemas import MAX_BULK_BYTES, STATE_DESCRIPTION, LinkQuery, TextItems, Time
 
 
 class LinkSelection(RequestBody):
@@ -27,7 +27,7 @@ class LinkSelection(RequestBody):
         str, Field(description="Only links that this person or API key has created.", examples=["key newsletter"])
     ] = OMITTED
     state: Annotated[
-        Literal["active", "scheduled", "expired", "disabled", "unclicked"], Field(description=STATE_FILTER)
+        Literal["active", "scheduled", "expired", "disabled", "unclicked"], Field(description=STATE_DESCRIPTION)
     ] = OMITTED
     created_after: Annotated[Time, Field(description="Only links created at this time or later.")] = OMITTED
     created_before: Annotated[Time, Field(description="Only links created before this time.")] = OMITTED

@@ -42,14 +42,13 @@ def _parameter(parameter: Mapping[str, Any]) -> dict[str, Any]:
         "name": parameter["name"],
         "place": parameter["in"],
         "required": parameter.get("required", False),
-        "words": _description(parameter, parameter["schema"]),
+        "words": _with_values(parameter.get("description", ""), parameter["schema"]),
     }
 
 
-def _description(described: Mapping[str, Any], schema: Mapping[str, Any]) -> str:
-    """Return the description of a parameter or field, followed by its allowed values if its schema lists them."""
+def _with_values(text: str, schema: Mapping[str, Any]) -> str:
+    """Append the allowed values to the description of a parameter or field, if its schema lists them."""
     values = [f"`{value}`" for part in schema.get("anyOf", [schema]) for value in part.get("enum", [])]
-    text: str = described.get("description", "")
     return f"{text} One of {', '.join(values)}." if values else text
 
 
@@ -80,7 +79,7 @@ def _schemas(schemas: Mapping[str, Any]) -> dict[str, Any]:
                     "name": field,
                     "kind": _type(described),
                     "required": field in schema.get("required", []),
-                    "words": _description(described, described),
+                    "words": _with_values(described.get("description", ""), described),
                 }
                 for field, described in schema["properties"].items()
             ],

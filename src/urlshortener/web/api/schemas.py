@@ -225,7 +225,7 @@ class ShortLink:
         )
 
 
-STATE_FILTER = "Only links in this state. unclicked: links without clicks by people, updated once a minute."
+STATE_DESCRIPTION = "Only links in this state. unclicked: links without clicks by people, usually a minute behind."
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,7 +252,7 @@ class LinkQuery:
     ] = None
     state: Annotated[
         Literal["active", "scheduled", "expired", "disabled", "unclicked", "deleted"] | None,
-        Query(description=STATE_FILTER),
+        Query(description=STATE_DESCRIPTION),
     ] = None
     created_after: Annotated[Time | None, Query(description="Only links created at this time or later.")] = None
     created_before: Annotated[Time | None, Query(description="Only links created before this time.")] = None

@@ -17,10 +17,10 @@ WHERE deleted_at IS NULL AND coalesce((SELECT clicks FROM link_clicks WHERE code
 ON CONFLICT DO NOTHING;
 """
 _ADD_ALL = _ADD.format(links="links")
-_ADD_NEW_LINK = _ADD.format(links="(SELECT * FROM links WHERE id = new.id)")
+_ADD_BY_NEW_ID = _ADD.format(links="(SELECT * FROM links WHERE id = new.id)")
 _ADD_BY_OLD_CODE = _ADD.format(links="(SELECT * FROM links WHERE code = old.code)")
 _IS_OLD_LINK = "(space, created_at, id) = (old.owner, old.created_at, old.id)"
-_HAS_NEW_CODE = "(space, created_at, id) = (SELECT owner, created_at, id FROM links WHERE code = new.code)"
+_IS_CLICKED_LINK = "(space, created_at, id) = (SELECT owner, created_at, id FROM links WHERE code = new.code)"
 _HAS_CHANGED = """
 (old.owner, old.created_at, old.id, old.code, old.deleted_at IS NULL)
 <> (new.owner, new.created_at, new.id, new.code, new.deleted_at IS NULL)
@@ -29,10 +29,10 @@ _HAS_CHANGED = """
 
 def _row_triggers(delete_template: str) -> list[tuple[str, str, str]]:
     """Return the name, the definition and the body of each trigger. The template has `{}` for a condition."""
-    delete_old_link, delete_by_code = delete_template.format(_IS_OLD_LINK), delete_template.format(_HAS_NEW_CODE)
+    delete_old_link, delete_by_code = delete_template.format(_IS_OLD_LINK), delete_template.format(_IS_CLICKED_LINK)
     update = "UPDATE OF owner, created_at, id, code, deleted_at ON links"
     triggers = (
-        ("update", update, _HAS_CHANGED, delete_old_link + _ADD_NEW_LINK),
+        ("update", update, _HAS_CHANGED, delete_old_link + _ADD_BY_NEW_ID),
         ("delete", "DELETE ON links", "true", delete_old_link),
         ("first_click", "INSERT ON link_clicks", "new.clicks > 0", delete_by_code),
         ("first_click_after_bots", "UPDATE ON link_clicks", "old.clicks <= 0 AND new.clicks > 0", delete_by_code),
@@ -43,10 +43,10 @@ def _row_triggers(delete_template: str) -> list[tuple[str, str, str]]:
 
 
 def _postgresql() -> list[str]:
-    # Deleting a link must not wait for a process that is saving its clicks. That process deletes the row anyway.
+    # Skip a row that another transaction is deleting, instead of waiting. If it rolls back, the row is stale.
     unlocked_row = "SELECT ctid FROM unclicked_links WHERE {} FOR UPDATE SKIP LOCKED"
     triggers = (
-        # One call for all new links is faster than a call for each of them.
+        # A statement-level trigger is faster for bulk inserts.
         ("insert", "INSERT ON links REFERENCING NEW TABLE new_links", _ADD.format(links="new_links")),
         *_row_triggers(f"DELETE FROM unclicked_links WHERE ctid = ({unlocked_row});"),
     )
@@ -67,7 +67,7 @@ def _postgresql() -> list[str]:
 
 
 def _sqlite() -> list[str]:
-    triggers = ("insert", "INSERT ON links", _ADD_NEW_LINK), *_row_triggers("DELETE FROM unclicked_links WHERE {};")
+    triggers = ("insert", "INSERT ON links", _ADD_BY_NEW_ID), *_row_triggers("DELETE FROM unclicked_links WHERE {};")
     return [
         f"CREATE TABLE unclicked_links (space TEXT, created_at DATETIME, id CHAR(32), {_KEY}) WITHOUT ROWID",
         _ADD_ALL,
