@@ -11,9 +11,7 @@ async def run(settings: Settings, arguments: argparse.Namespace) -> int:
     """Restore the backup, and print where the previous data is."""
     replaced = backup.restore(settings, arguments.file, utc_now(), replace=arguments.replace)
     print(f"{arguments.file} was restored to {settings.data_dir}. You can start the service now.")
-    print(
-        "People, passwords and API keys were restored too. Repeat any changes made to them since the backup."
-    )
+    print("People, passwords and API keys were restored too. Repeat any changes made to them since the backup.")
     if replaced is not None:
         print(f"The previous data is in {replaced}. Delete this folder when you no longer need it.")
     return 0
