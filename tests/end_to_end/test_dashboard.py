@@ -120,7 +120,7 @@ def test_a_person_finds_the_links_of_a_campaign_and_shares_the_list(chromium: Br
         page.go_back()
         expect(page.get_by_label("Order")).to_have_value("changed")
         expect(listed.filter(has_text=code)).to_have_count(1)
-        page.get_by_role("link", name="Remove the filter spring sale").click()
+        page.get_by_role("link", name="Remove the filter Tag: spring sale").click()
         expect(page).to_have_url(re.compile(r"/ui\?q=example&state=active&sort=changed$"))
 
 
