@@ -229,7 +229,7 @@ def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None, zo
         return {}
     starts = [at for at, _ in clicks.graph.buckets]
     return {
-        clicks.label(change.changed_at, zone): bisect_right(starts, change.changed_at) - 1
+        clicks.axis.label(change.changed_at, zone): bisect_right(starts, change.changed_at) - 1
         for change in reversed(changes)
         if "target" in change.fields
         and starts[0] <= change.changed_at

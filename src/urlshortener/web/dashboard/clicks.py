@@ -24,20 +24,15 @@ from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.clicks_view import PERIODS, View, days_of
-from urlshortener.web.translation import DAY_AND_MONTH, format_percent, format_range, local_time
+from urlshortener.web.dashboard.time_axis import MAX_POINTS, TimeAxis, by_month
+from urlshortener.web.translation import format_percent, format_range
 
 _DAY = timedelta(days=1)
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
-_MAX_POINTS = 100
 _MAX_SCALE_FOR_BARS = 4  # in clicks
 _MAX_LINKS_FOR_ALL_TIME = 100  # larger tags show this number only in the period "All time", to keep the others fast
 _MAX_SECONDS = 3.0  # after this time, the page is shown without numbers, and loads them later
 _TOO_OLD = Message("Clicks from this period can no longer be filtered. Choose later dates.")
-
-# Translators: a date pattern
-_DAY_AND_YEAR_PATTERN = Message("MMM d, yyyy")
-# Translators: a date pattern
-_MONTH_PATTERN = Message("MMM yyyy")
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,11 +82,6 @@ class Clicks:
         return _format_change(self.total, self.series.previous, self.interval)
 
     @property
-    def graph_interval(self) -> str:
-        """What a point of the graph stands for: `hour`, `day` or `month`."""
-        return self.interval if self.graph is self.series else "month"
-
-    @property
     def last_day(self) -> date:
         return self.period.end - _DAY
 
@@ -107,10 +97,6 @@ class Clicks:
     def scale(self) -> int:
         """The number at the top of the graph."""
         return chart.round_up(max(*(count for _, count in self.graph.buckets), *(self.graph.previous or [0]), 0))
-
-    @property
-    def ticks(self) -> Sequence[int]:
-        return chart.ticks(self.scale)
 
     @property
     def paths(self) -> Mapping[str, str]:
@@ -140,23 +126,8 @@ class Clicks:
         return self.graph.position_at(self.read_at)
 
     @property
-    def axis(self) -> Mapping[int, float]:
-        return chart.label_positions(len(self.graph.buckets))
-
-    @property
-    def _time_format(self) -> str:
-        if self.graph_interval == "day":
-            return DAY_AND_MONTH if self.period.start.year == self.last_day.year else _DAY_AND_YEAR_PATTERN
-        return "HH:mm" if self.graph_interval == "hour" else _MONTH_PATTERN
-
-    def label(self, at: datetime, reader_zone: tzinfo) -> str:
-        """Format a time for the graph. Hours are in the reader's time zone, and days in the one of the service."""
-        return local_time(at, reader_zone if self.graph_interval == "hour" else self.zone, self._time_format)
-
-    def axis_label(self, position: int, reader_zone: tzinfo) -> str:
-        """Like `label`, for a point of the graph. Days have no year, so that the labels fit on a phone."""
-        at, _ = self.graph.buckets[position]
-        return local_time(at, self.zone, DAY_AND_MONTH) if self.graph_interval == "day" else self.label(at, reader_zone)
+    def axis(self) -> TimeAxis:
+        return TimeAxis(self.graph.buckets, self.interval if self.graph is self.series else "month", self.zone)
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,14 +213,14 @@ class ClicksReader:
         if _reads_months(view, subject) and series.buckets:
             series = _from_first_month_with_clicks(series, self._calendar.zone)
             has_only_months = series.buckets[0][0] < start_of_day(self._calendar.first_single_day, self._calendar.zone)
-        is_by_month = has_only_months or len(series.buckets) > _MAX_POINTS
+        is_by_month = has_only_months or len(series.buckets) > MAX_POINTS
         return Clicks(
             all_time,
             period,
             before,
             series,
             interval,
-            _by_month(series, self._calendar.zone) if is_by_month else series,
+            by_month(series, self._calendar.zone) if is_by_month else series,
             self._calendar.zone,
             breakdown,
             top_links,
@@ -388,16 +359,3 @@ def _total_of(breakdown: Breakdown, selected: tuple[str, str] | None) -> int:
         return breakdown.total
     dimension, value = selected
     return {**breakdown.clicks[dimension], "other": breakdown.other[dimension]}.get(value, 0)
-
-
-def _by_month(series: Series, zone: tzinfo) -> Series:
-    """Add up the days of each month. Days of the previous period are added to the month that they are compared with."""
-    months = [at.astimezone(zone).replace(day=1).date() for at, _ in series.buckets]
-    firsts = [position for position, month in enumerate(months) if not position or month != months[position - 1]]
-    parts = [slice(first, end) for first, end in zip(firsts, [*firsts[1:], None], strict=True)]
-    counts = [count for _, count in series.buckets]
-    previous = series.previous
-    return Series(
-        [(series.buckets[part.start][0], sum(counts[part])) for part in parts],
-        None if previous is None else [sum(previous[part]) for part in parts],
-    )

@@ -28,7 +28,7 @@ from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page, is_chosen_by_reader
-from urlshortener.web.dashboard import ACTIVITY, TAGS, UNDO
+from urlshortener.web.dashboard import ACTIVITY, TAGS, UNDO, chart
 from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, YESTERDAY, calendar_periods, format_start_of_day
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
@@ -273,6 +273,7 @@ _TEMPLATES.globals |= {
     "key_name_prefix": KEY_NAME_PREFIX,
     "undo_url": undo_url,
     "count_links": count_links,
+    "scale_ticks": chart.ticks,
     "yesterday_label": YESTERDAY,
     "calendar_periods": calendar_periods,
     "format_start_of_day": format_start_of_day,

@@ -1,0 +1,72 @@
+"""The hours, days or months of a graph, and their labels."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, tzinfo
+
+from urlshortener.analytics.service import Series
+from urlshortener.messages import Message
+from urlshortener.web.dashboard import chart
+from urlshortener.web.translation import DAY_AND_MONTH, local_time
+
+MAX_POINTS = 100
+"""A graph with more days has a point for each month instead."""
+
+# Translators: a date pattern
+_DAY_AND_YEAR_PATTERN = Message("MMM d, yyyy")
+# Translators: a date pattern
+_MONTH_PATTERN = Message("MMM yyyy")
+_NAMES = {"hour": Message("Hour"), "day": Message("Day"), "month": Message("Month")}
+_CURRENT_NAMES = {
+    "hour": Message("This hour so far"),
+    "day": Message("Today so far"),
+    "month": Message("This month so far"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class TimeAxis:
+    """The points of a graph. Hours are labelled in the reader's time zone, and days in that of the service."""
+
+    points: Sequence[tuple[datetime, int]]  # see `Series.buckets`
+    interval: str  # what a point stands for: `hour`, `day` or `month`
+    zone: tzinfo  # in which days begin
+
+    @property
+    def name(self) -> str:
+        """The heading for a column of labels."""
+        return _NAMES[self.interval]
+
+    @property
+    def current_name(self) -> str:
+        """The name of the point that has not ended yet."""
+        return _CURRENT_NAMES[self.interval]
+
+    def label(self, at: datetime, reader_zone: tzinfo) -> str:
+        """Format a time. A day has a year only if the graph covers more than one."""
+        if self.interval == "hour":
+            return local_time(at, reader_zone, "HH:mm")
+        if self.interval == "month":
+            return local_time(at, self.zone, _MONTH_PATTERN)
+        first, last = (self.points[end][0].astimezone(self.zone) for end in (0, -1))
+        return local_time(at, self.zone, DAY_AND_MONTH if first.year == last.year else _DAY_AND_YEAR_PATTERN)
+
+    def ticks(self, reader_zone: tzinfo) -> Mapping[float, str]:
+        """Return a few labels by their position in percent. Days have no year, so that the labels fit on a phone."""
+        times = {x: self.points[position][0] for position, x in chart.label_positions(len(self.points)).items()}
+        if self.interval == "day":
+            return {x: local_time(at, self.zone, DAY_AND_MONTH) for x, at in times.items()}
+        return {x: self.label(at, reader_zone) for x, at in times.items()}
+
+
+def by_month(series: Series, zone: tzinfo) -> Series:
+    """Add up the days of each month. Days of the previous period are added to the month that they are compared with."""
+    months = [at.astimezone(zone).replace(day=1).date() for at, _ in series.buckets]
+    firsts = [position for position, month in enumerate(months) if not position or month != months[position - 1]]
+    parts = [slice(first, end) for first, end in zip(firsts, [*firsts[1:], None], strict=True)]
+    counts = [count for _, count in series.buckets]
+    previous = series.previous
+    return Series(
+        [(series.buckets[part.start][0], sum(counts[part])) for part in parts],
+        None if previous is None else [sum(previous[part]) for part in parts],
+    )
