@@ -233,6 +233,7 @@ def _measure_updates(run: Run, database: str, shortener: Service, pages: Service
 
 
 def _pages(count: int) -> Mapping[str, str]:
+    comparison = "/ui/compare?" + "&".join(f"code={traffic.code_of(count - number)}" for number in range(25))
     return {
         **{name: f"/ui?{query}" for name, query in _FILTERS.items()},
         "two characters without a match": "/ui?q=福袋",
@@ -260,6 +261,8 @@ def _pages(count: int) -> Mapping[str, str]:
         "a tag with 4,800 links, all time": f"/ui/tags/{_LARGE_TAG}?period=all",
         "a tag with 10 links, all time": f"/ui/tags/{_SMALL_TAG}?period=all",
         "clicks of all links": "/ui/clicks",
+        "25 links compared": comparison,
+        "25 links compared by hour": f"{comparison}&period=today",
         "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",
         "total of a tag in the list of tags": f"/ui/tags/{_TAG}?period=30d&total=1",
         "activity of somebody who changed 1 link in 4": "/ui/activity?name=ana",

@@ -303,6 +303,35 @@ def test_tags_are_compared_for_a_period(chromium: Browser, system: System) -> No
         expect(rows.locator("td:nth-child(3)")).to_have_text(["0", "0", "0"])
 
 
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_selected_links_are_compared(chromium: Browser, system: System, has_scripts: bool) -> None:
+    tag = f"rivals-{has_scripts}".lower()
+    first, second, third = (create_link(system, tags=[tag]) for _ in range(3))
+    for code in (first, second, second):
+        click(system, code)
+    with new_page(chromium, java_script_enabled=has_scripts) as page:
+        sign_in(page, system)
+        open_clicks(page, system, f"/ui/tags/{tag}", 3)
+        page.goto(f"{pages_of(system)}/ui?tag={tag}")
+        for code in (first, second):
+            page.get_by_label(f"Select {code}").check()
+        page.get_by_role("button", name="Compare").click()
+        rows = page.get_by_role("table", name="Clicks by link").get_by_role("link")
+        expect(rows).to_have_text([f"/{second}", f"/{first}"])
+        page.get_by_label("Find a link to add").fill(third)
+        page.keyboard.press("Enter")
+        page.get_by_role("link", name=f"+ /{third}").click()
+        expect(rows).to_have_count(3)
+        page.get_by_label(f"Remove /{first} from the comparison").click()
+        expect(rows).to_have_text([f"/{second}", f"/{third}"])
+        if has_scripts:
+            click(system, third)
+            expect(clicks_by_people(page)).to_have_text("3", timeout=20_000)
+            graph = page.locator(".graph")
+            graph.hover(position={"x": graph.evaluate("graph => graph.clientWidth") - 1, "y": 50})
+            expect(page.locator(".reading")).to_contain_text(f"/{third}: 1")
+
+
 def test_the_other_tags_are_loaded_if_one_fails(chromium: Browser, system: System) -> None:
     create_link(system, tags=["leaflet a", "leaflet b"])
     with chromium.new_context() as context:
@@ -323,6 +352,7 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
         "/ui/tags/town%20fair?period=today&browser=Chrome",
         "/ui/tags/town%20fair?period=all",
         "/ui/clicks?why=1",
+        f"/ui/compare?code={code}&period=today",
         "/ui/tags?period=7d",
         "/ui/health",
     )

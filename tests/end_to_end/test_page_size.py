@@ -4,6 +4,7 @@ import random
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from datetime import date, timedelta
+from urllib.parse import urlencode
 
 import httpx
 import pytest
@@ -39,6 +40,7 @@ PAGES = (
     "/tags",
     "/tags/sale",
     "/clicks",
+    "/compare?" + "&".join(f"code=link-{number}" for number in range(24)) + "&q=link",
     "/clicks?period=30d&why=1&source=a-rather-long-host-name-1.example",
     "/qr-codes",
     "/qr-codes?tag=poster",
@@ -166,6 +168,8 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         page.get_by_role("button", name="日本語").click()  # its texts need the most bytes
         expect(page.locator("html")).to_have_attribute("lang", "ja")
         urls = [f"{pages_of(system)}/ui{path}" for path in (*PAGES, longest_graph, f"{longest_graph}&country=DE")]
+        comparison = {"from": utc_now().date() - timedelta(days=60), "to": utc_now().date(), "code": codes[:25]}
+        urls += [f"{pages_of(system)}/ui/compare?{urlencode(comparison, doseq=True)}"]
         urls += [imported, f"{imported}?qr"]
         follow_links(system, codes)  # for the page "Live"
         urls += [system.shortener + path for path in ("/docs", "/link-0+", "/unknown")]

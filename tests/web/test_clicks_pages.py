@@ -222,7 +222,7 @@ async def test_totals_and_downloads_have_a_time_limit(
     campaign: httpx.AsyncClient, stats: SqliteAnalytics, monkeypatch: pytest.MonkeyPatch, query: str
 ) -> None:
     monkeypatch.setattr(clicks, "_MAX_SECONDS", 0.01)
-    monkeypatch.setattr(group_pages, "_MAX_DOWNLOAD_SECONDS", 0.01)
+    monkeypatch.setattr(group_pages, "MAX_DOWNLOAD_SECONDS", 0.01)
     monkeypatch.setattr(stats, "records_by_day", lambda *_: asyncio.Event().wait())
     assert (await campaign.get(f"/ui/tags{query}")).status_code == 503
 

@@ -24,6 +24,10 @@ class Period:
     end: date
 
     @property
+    def last_day(self) -> date:
+        return self.end - _DAY
+
+    @property
     def day_numbers(self) -> range:
         """The days, counted from 1970."""
         return range(day_number(self.start), day_number(self.end))

@@ -352,6 +352,21 @@ class AnalyticsService:
         end = earlier.end if buckets.end <= self.calendar.now() else min(earlier.end, earlier.start + elapsed)
         return Series(series, [count for _, count in await self._count_people(code, interval, earlier, end)])
 
+    async def daily_people_series(self, codes: Sequence[str], period: Period) -> Mapping[str, Series]:
+        """Return the clicks by people on each day, by code. The period must not include merged months.
+
+        Clicks that were counted by versions without day records are not included.
+        """
+        found = await self._reader.daily_clicks(codes, period.day_numbers)
+        starts = make_buckets("day", *self.calendar.times(period), self.calendar.zone).starts
+        days = [day_number(start.astimezone(self.calendar.zone).date()) for start in starts]
+
+        def series(by_day: Mapping[int, DayClicks]) -> Series:
+            counts = (by_day.get(day, NO_CLICKS) for day in days)
+            return Series([(start, day.clicks - day.bots) for start, day in zip(starts, counts, strict=True)])
+
+        return {code: series(found.get(code, {})) for code in codes}
+
     async def _count_people(
         self, code: str | LinkGroup, interval: Interval, buckets: Buckets, end: datetime
     ) -> Sequence[tuple[datetime, int]]:

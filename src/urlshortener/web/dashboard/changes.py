@@ -20,8 +20,9 @@ from urlshortener.links.service import LinkService
 from urlshortener.links.tags import normalise_tag, normalise_tags, split_tags
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
-from urlshortener.web.dashboard import DOWNLOAD, HOME, QR_CODES, TAGS
+from urlshortener.web.dashboard import COMPARE, DOWNLOAD, HOME, QR_CODES, TAGS
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
+from urlshortener.web.dashboard.comparison_page import MAX_COMPARED_LINKS, TOO_MANY_LINKS
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
 from urlshortener.web.dashboard.list_undo import Undo, apply_undo, find_undo
@@ -185,11 +186,22 @@ class ChangePages:
             form = {**form, "action": _expiry_action(form)}
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
+        if form.get("action") == "compare":
+            return redirect(await self._comparison_url(principal, view, codes))
         if form.get("action") == "erase":
             return _finished(view, form, await self._erase(principal, codes))
         if form.get("action") == "set_target":
             return await self._change_target(principal, view, form, codes, own_hosts)
         return await self._apply(principal, view, form, codes, own_hosts)
+
+    async def _comparison_url(self, principal: Principal, view: ListView, codes: Sequence[str]) -> str:
+        """Without codes, all links that match are compared. Raises InvalidBody if there are too many."""
+        if not codes:
+            page = await self._links.list(principal, MAX_COMPARED_LINKS + 1, None, view.selection)
+            codes = [link.code for link in page.links]
+        if len(codes) > MAX_COMPARED_LINKS:
+            raise InvalidBody(TOO_MANY_LINKS)
+        return View(COMPARE, view.period, codes=codes).url()
 
     async def _change_target(
         self, principal: Principal, view: ListView, form: Mapping[str, str], codes: Sequence[str], own_hosts: OwnHosts

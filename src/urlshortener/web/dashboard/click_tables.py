@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from urlshortener.analytics.access_record import date_of, day_number
 from urlshortener.analytics.calendar import Period
-from urlshortener.analytics.link_groups import MAX_LINKS, LinkGroup
+from urlshortener.analytics.link_groups import MAX_LINKS
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
@@ -33,21 +33,21 @@ async def clicked_links(
     analytics: AnalyticsService,
     links: LinkService,
     principal: Principal,
-    group: LinkGroup | None,
+    chosen: Sequence[str] | None,
     *,
     period: Period,
     value: tuple[str, str] | None,
 ) -> AsyncIterator[ClickedLink]:
-    """Yield the links of a group, or the MAX_LINKS most clicked links.
+    """Yield the links with the chosen codes, or else the MAX_LINKS most clicked links.
 
     If `value` is given, only the clicks with this value of a dimension are counted. Links without clicks are left
-    out, except those of a group without such a filter.
+    out, except chosen ones without such a filter.
     """
-    codes = sorted(group.codes) if group else (await analytics.top_of_period(FIRST_SPACE, period, MAX_LINKS, 0))[0]
+    codes = chosen if chosen is not None else (await analytics.top_of_period(FIRST_SPACE, period, MAX_LINKS, 0))[0]
     for step in _steps(codes):
         by_code = await find_links(links, principal, step)
         for code, by_day in (await analytics.clicks_by_link_and_day(step, period, value)).items():
-            if (clicks := sum(by_day.values())) or (group and not value):
+            if (clicks := sum(by_day.values())) or (chosen and not value):
                 yield ClickedLink(code, by_code.get(code), clicks, by_day)
 
 

@@ -11,6 +11,8 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
 
+from starlette.datastructures import QueryParams
+
 from urlshortener.analytics.breakdown import Breakdown
 from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.day_archive import next_month
@@ -24,6 +26,7 @@ from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.clicks_view import PERIODS, View, days_of
+from urlshortener.web.dashboard.comparison import Comparison, read_comparison
 from urlshortener.web.dashboard.time_axis import MAX_POINTS, TimeAxis, by_month
 from urlshortener.web.translation import format_percent, format_range
 
@@ -83,7 +86,7 @@ class Clicks:
 
     @property
     def last_day(self) -> date:
-        return self.period.end - _DAY
+        return self.period.last_day
 
     @property
     def previous_dates(self) -> str:
@@ -158,6 +161,13 @@ class ClicksReader:
         first, today = self.available_days(is_group=True)
         return {name: label for name, label in PERIODS.items() if name != "12m" and days_of(name, today)[0] >= first}
 
+    def is_too_old_for_groups(self, query: QueryParams) -> bool:
+        """Whether the requested period begins before the daily counts of a LinkGroup, for example in a bookmark."""
+        view = View.read("", query, "")
+        if view.dates:
+            return view.dates[0] < self._calendar.first_single_day
+        return view.period not in ("", *self.group_periods())
+
     async def read(self, view: View, subject: str | LinkGroup) -> Clicks | None:
         """Return the clicks of an existing link, of a group or of ALL_LINKS. Return None while they cannot be read.
 
@@ -167,6 +177,14 @@ class ClicksReader:
         try:
             async with asyncio.timeout(_MAX_SECONDS):
                 return await self._read(view, subject, period, before)
+        except (Unavailable, TimeoutError):
+            return None
+
+    async def compare(self, codes: Sequence[str], period: Period) -> Comparison | None:
+        """Like `read_comparison`, but return None while the clicks cannot be read."""
+        try:
+            async with asyncio.timeout(_MAX_SECONDS):
+                return await read_comparison(self._analytics, codes, period)
         except (Unavailable, TimeoutError):
             return None
 
@@ -350,7 +368,7 @@ def _format_change(total: int, previous: Sequence[int] | None, interval: Interva
 
 def format_period(period: Period) -> str:
     """Return the first and the last day of a period, in the language of the reader."""
-    return format_range(period.start, period.end - _DAY)
+    return format_range(period.start, period.last_day)
 
 
 def _total_of(breakdown: Breakdown, selected: tuple[str, str] | None) -> int:

@@ -40,13 +40,18 @@ async def render_clicks(
         short_url=short_url,
         by_source=clicks_by_source(clicks.top_links if clicks else {}, links or {}),
     )
-    return part + _version(part)
+    return with_version(part)
 
 
 async def render_totals(view: View, total: int, ranking: Mapping[str, int], links: Mapping[str, Link]) -> str:
     """Like `render_clicks`, for the clicks since the links were created. `ranking` and `links` are by code."""
     by_source = clicks_by_source(ranking, links)
     part = await render_text("totals.html", view=view, total=total, ranking=ranking, links=links, by_source=by_source)
+    return with_version(part)
+
+
+def with_version(part: str) -> str:
+    """Append a hash of the content, which `refresh` needs."""
     return part + _version(part)
 
 

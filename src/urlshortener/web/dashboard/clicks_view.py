@@ -1,7 +1,7 @@
 """Describes which clicks a page shows: their period and their filter."""
 
 import dataclasses
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta, tzinfo
 from urllib.parse import urlencode
@@ -75,6 +75,7 @@ class View:
     is_explained: bool = False
     start: str = ""  # the name at which the list of tags begins
     is_sorted: bool = False  # whether the list of tags is sorted by clicks
+    codes: Sequence[str] = ()  # of the links that are compared
     all_time_start: date | None = None  # the first day of the period ALL_TIME; not in the URL
 
     @classmethod
@@ -105,7 +106,9 @@ class View:
             query["start"] = view.start
         if view.is_sorted:
             query["sort"] = "clicks"
-        return f"{view.path}?{urlencode(query)}" if query else view.path
+        if view.codes:
+            query["code"] = view.codes
+        return f"{view.path}?{urlencode(query, doseq=True)}" if query else view.path
 
     def first_day(self, today: date) -> date | None:
         """Return the day on which the period begins, if it is known."""

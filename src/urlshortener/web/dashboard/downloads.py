@@ -15,6 +15,8 @@ from urlshortener.web.dashboard.clicks import Clicks
 from urlshortener.web.dashboard.clicks_view import View
 from urlshortener.web.translation import country_name
 
+MAX_DOWNLOAD_SECONDS = 25.0
+
 _DAY = timedelta(days=1)
 _BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
 _CSV_FORMATS = {"hour": "%Y-%m-%d %H:%M", "day": "%Y-%m-%d", "month": "%Y-%m"}
@@ -52,7 +54,7 @@ def csv_download(table: str, name_parts: Sequence[str], period: Period | None) -
 
 def csv_headers(name_parts: Sequence[str], period: Period | None = None) -> Mapping[str, str]:
     """Return the Content-Disposition header for a CSV file."""
-    dates = f"_{period.start}_{period.end - _DAY}" if period else ""
+    dates = f"_{period.start}_{period.last_day}" if period else ""
     name = f"{'_'.join(filter(None, map(_safe_name, name_parts)))}{dates}.csv"
     return {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
 

@@ -35,7 +35,7 @@ from urlshortener.web.dashboard.click_tables import (
 from urlshortener.web.dashboard.clicks import ClicksReader, format_period, time_limit
 from urlshortener.web.dashboard.clicks_part import refresh, render_clicks, render_totals
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, MAX_LINKS_FOR_GRAPH, PERIODS, View
-from urlshortener.web.dashboard.downloads import csv_download, download_clicks
+from urlshortener.web.dashboard.downloads import MAX_DOWNLOAD_SECONDS, csv_download, download_clicks
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, is_scripted, reader_zone, redirect, render, tag_url
@@ -46,7 +46,6 @@ _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the quer
 _FILE_NAMES = {"links": ("clicks", "by", "link"), "utm_source": ("clicks", "by", "utm", "source")}
 _SUGGESTED_TAGS = 100
 _TAGS_ON_A_PAGE = 50
-_MAX_DOWNLOAD_SECONDS = 25.0
 
 
 class GroupPages:
@@ -93,14 +92,14 @@ class GroupPages:
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
             view=view,
             dates=period and format_period(period),
-            is_period_replaced=self._is_too_old_for_tags(request),
+            is_period_replaced=self._clicks.is_too_old_for_groups(request.query_params),
             periods={**self._clicks.group_periods(), "": Message("All time")},
             days=self._clicks.available_days(is_group=True),
         )
 
     async def _tags_as_csv(self, view: View, tags: Sequence[TagSummary]) -> str:
         rows = []
-        async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
+        async with time_limit(MAX_DOWNLOAD_SECONDS), self._download_lock:
             for tag in tags:
                 with suppress(NotFound):  # the tag has lost its last link meanwhile
                     rows.append(await self._row_of_tag(view, tag))
@@ -120,15 +119,9 @@ class GroupPages:
 
     def _view_of_tags(self, request: Request) -> View:
         """Return the requested view. A period that is too old is replaced with the longest possible one."""
-        if self._is_too_old_for_tags(request):
+        if self._clicks.is_too_old_for_groups(request.query_params):
             return View(TAGS, list(self._clicks.group_periods())[-1])
         return View.read(TAGS, request.query_params, "")
-
-    def _is_too_old_for_tags(self, request: Request) -> bool:
-        """Whether the requested period begins before the daily counts of tags, for example in an old bookmark."""
-        periods, (first_day, _) = self._clicks.group_periods(), self._clicks.available_days(is_group=True)
-        view = View.read(TAGS, request.query_params, "")
-        return view.dates[0] < first_day if view.dates else view.period not in ("", *periods)
 
     async def show_tag(self, request: Request, principal: Principal) -> Response:
         """Show the clicks on the links with a tag. With the parameter `total`, send cells for the list of tags."""
@@ -144,7 +137,7 @@ class GroupPages:
         periods = self._clicks.group_periods()
         view = View.read(tag_url(group.tag), request.query_params, list(periods)[-1], [*periods, ALL_TIME])
         is_page = not (is_partial(request) or "csv" in request.query_params)
-        if is_page and self._is_too_old_for_tags(request):
+        if is_page and self._clicks.is_too_old_for_groups(request.query_params):
             view = replace(view, period=list(periods)[-1], dates=None)
         if view.period == ALL_TIME and "total" in request.query_params:
             return await render("tag_all_time.html", by_link=await self._clicks.read_all_time_by_link(group), view=view)
@@ -182,7 +175,7 @@ class GroupPages:
         if content := request.query_params.get("csv"):
             if content not in _TABLES:
                 raise NotFound(Message("There is no such table."))
-            async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
+            async with time_limit(MAX_DOWNLOAD_SECONDS), self._download_lock:
                 table = await _TABLES[content](links_with_totals(self._links, principal, totals), {})
             return csv_download(table, [group.tag, *_FILE_NAMES[content]], None)
         ranking = dict(islice(totals.items(), MAX_RANKED_LINKS))
@@ -203,7 +196,7 @@ class GroupPages:
             periods={**self._clicks.group_periods(), ALL_TIME: Message("All time")} if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None),
             group=group,
-            is_period_replaced=group is not None and self._is_too_old_for_tags(request),
+            is_period_replaced=group is not None and self._clicks.is_too_old_for_groups(request.query_params),
             is_renamed="renamed" in request.query_params,
             is_editing="edit" in request.query_params,
             campaign_link=group and find_campaign_link(links.values(), group.tag),
@@ -217,8 +210,9 @@ class GroupPages:
             clicks = await self._clicks.read(view, group or ALL_LINKS)
             return download_clicks(clicks, view, name, content, reader_zone(request))
         period, _ = self._clicks.periods(view, is_group=group is not None)
-        async with time_limit(_MAX_DOWNLOAD_SECONDS), self._download_lock:
-            clicked = clicked_links(self._analytics, self._links, principal, group, period=period, value=view.value)
+        async with time_limit(MAX_DOWNLOAD_SECONDS), self._download_lock:
+            codes = sorted(group.codes) if group else None
+            clicked = clicked_links(self._analytics, self._links, principal, codes, period=period, value=view.value)
             table = await _TABLES[content](clicked, time_columns(period, self._analytics.calendar.first_single_day))
         return csv_download(table, [name, *(view.value or ()), *_FILE_NAMES[content]], period)
 

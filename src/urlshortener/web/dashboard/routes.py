@@ -24,6 +24,7 @@ from urlshortener.web.dashboard import (
     ACCOUNT,
     ACTIVITY,
     ALL_CLICKS,
+    COMPARE,
     DOWNLOAD,
     HEALTH,
     HOME,
@@ -40,6 +41,7 @@ from urlshortener.web.dashboard.account import AccountPage
 from urlshortener.web.dashboard.activity import ActivityPage
 from urlshortener.web.dashboard.changes import ChangePages
 from urlshortener.web.dashboard.clicks import ClicksReader
+from urlshortener.web.dashboard.comparison_page import ComparisonPage
 from urlshortener.web.dashboard.group_pages import GroupPages
 from urlshortener.web.dashboard.health import HealthPage
 from urlshortener.web.dashboard.imports import ImportPages
@@ -96,6 +98,7 @@ def dashboard_routes(
         sign_in.protect("/ui/links/{code:path}", pages.show),
         sign_in.protect("/ui/links/{code:path}", pages.update, "POST", Role.EDITOR),
         sign_in.protect(ALL_CLICKS, groups.show_all),
+        sign_in.protect(COMPARE, ComparisonPage(links, analytics, clicks, public_url).show),
         sign_in.protect(TAGS, groups.show_tags),
         sign_in.protect(TAGS + "/{tag:path}", groups.show_tag),
         sign_in.protect(DOWNLOAD, lists.download),

@@ -1,0 +1,70 @@
+"""Reads the clicks on several links for one graph, with a line for each link."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from urlshortener.analytics.calendar import Period
+from urlshortener.analytics.service import AnalyticsService, Series
+from urlshortener.web.dashboard import chart
+from urlshortener.web.dashboard.time_axis import MAX_POINTS, TimeAxis, by_month
+
+MAX_LINES = 5
+"""More lines would be hard to tell apart."""
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """The clicks by people on some links in a period."""
+
+    totals: Mapping[str, int]  # of all links by code, most clicks first
+    lines: Mapping[str, Sequence[int]]  # of the most clicked links by code, with a count for each point of the axis
+    axis: TimeAxis
+    current: int | None  # the position of the point that has not ended yet
+
+    @property
+    def scale(self) -> int:
+        """The number at the top of the graph."""
+        return chart.round_up(max(map(max, self.lines.values())))
+
+    def paths(self, code: str) -> tuple[str, str]:
+        """Return two SVG paths for the line of a link: its complete points, and the step to the current point."""
+        counts, scale = self.lines[code], self.scale
+        if self.current is None:
+            return chart.line(counts, scale), ""
+        last_step = chart.line(counts[: self.current + 1], scale, start=max(0, self.current - 1))
+        return chart.line(counts[: self.current], scale), last_step
+
+
+async def read_comparison(analytics: AnalyticsService, codes: Sequence[str], period: Period) -> Comparison:
+    """Compare one or more existing links. The period must not include merged months. Raises Unavailable.
+
+    The lines have the order of `codes`, so that they keep their colours when one link overtakes another.
+    """
+    calendar = analytics.calendar
+    daily = await analytics.daily_people_series(codes, period)
+    totals = Counter({code: _total(daily[code]) for code in codes})
+    most_clicked = dict(totals.most_common(MAX_LINES))
+    drawn = {code: daily[code] for code in codes if code in most_clicked}
+    interval = _interval(period)
+    if interval == "hour":
+        drawn = {code: await analytics.people_series(code, "hour", period) for code in drawn}
+        totals = Counter({**totals, **{code: _total(series) for code, series in drawn.items()}})  # they may have grown
+    elif interval == "month":
+        drawn = {code: by_month(series, calendar.zone) for code, series in drawn.items()}
+    first = next(iter(drawn.values()))
+    return Comparison(
+        dict(totals.most_common()),
+        {code: [count for _, count in series.buckets] for code, series in drawn.items()},
+        TimeAxis(first.buckets, interval, calendar.zone),
+        first.position_at(calendar.now()) if period.end > calendar.today else None,
+    )
+
+
+def _interval(period: Period) -> str:
+    days = len(period.day_numbers)
+    return "hour" if days == 1 else "day" if days <= MAX_POINTS else "month"
+
+
+def _total(series: Series) -> int:
+    return sum(count for _, count in series.buckets)

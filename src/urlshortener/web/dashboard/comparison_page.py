@@ -1,0 +1,116 @@
+"""The page that compares the clicks on several links."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from datetime import date
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from urlshortener.analytics.calendar import Period
+from urlshortener.analytics.service import AnalyticsService
+from urlshortener.errors import InvalidParameter
+from urlshortener.links.link import Link
+from urlshortener.links.service import LinkService
+from urlshortener.messages import Message
+from urlshortener.principal import Principal
+from urlshortener.web.dashboard import COMPARE
+from urlshortener.web.dashboard.click_tables import clicked_links, table_by_link, time_columns
+from urlshortener.web.dashboard.clicks import ClicksReader, format_period, time_limit
+from urlshortener.web.dashboard.clicks_part import refresh, with_version
+from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
+from urlshortener.web.dashboard.downloads import MAX_DOWNLOAD_SECONDS, csv_download
+from urlshortener.web.dashboard.link_counts import find_links
+from urlshortener.web.dashboard.list_view import LINKS_ON_A_PAGE, ListView
+from urlshortener.web.dashboard.render import is_partial, reader_zone, render, render_text
+from urlshortener.web.public_url import PublicUrl
+
+MAX_COMPARED_LINKS = LINKS_ON_A_PAGE
+TOO_MANY_LINKS = Message("At most %(max)s links can be compared.", max=MAX_COMPARED_LINKS)
+_MAX_SUGGESTIONS = 8
+
+
+class ComparisonPage:
+    """Shows the links in the query parameters `code`, and suggests others that match the search in `q`."""
+
+    def __init__(
+        self, links: LinkService, analytics: AnalyticsService, clicks: ClicksReader, public_url: PublicUrl
+    ) -> None:
+        self._links = links
+        self._analytics = analytics
+        self._clicks = clicks
+        self._public_url = public_url
+
+    async def show(self, request: Request, principal: Principal) -> Response:
+        """Return the page, a CSV file if the parameter `csv` is set, or only the clicks for a page that is open."""
+        requested = list(dict.fromkeys(request.query_params.getlist("code")))
+        if len(requested) > MAX_COMPARED_LINKS:
+            raise InvalidParameter(TOO_MANY_LINKS, "code")
+        links = await find_links(self._links, principal, requested)
+        periods, first_day = self._clicks.group_periods(), self._start_of_all_time(links.values())
+        view, is_too_old = self._view(request, first_day)
+        view = replace(view, codes=tuple(code for code in requested if code in links))
+        if "csv" in request.query_params:
+            return await self._download(principal, view)
+        part = await self._render_clicks(request, view, links)
+        if is_partial(request):
+            return refresh(request, part)
+        search = ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request)).q
+        return await render(
+            "comparison.html",
+            clicks=part,
+            view=view,
+            periods={**periods, ALL_TIME: Message("All time")} if first_day else periods,
+            days=self._clicks.available_days(is_group=True),
+            is_period_replaced=is_too_old,
+            has_missing_links=len(links) < len(requested),
+            is_full=len(links) == MAX_COMPARED_LINKS,
+            too_many_links=TOO_MANY_LINKS,
+            search=search,
+            suggestions=await self._suggest(principal, search, view.codes),
+        )
+
+    def _view(self, request: Request, first_day: date | None) -> tuple[View, bool]:
+        """Return the requested period, and whether it was replaced because it begins before the daily counts."""
+        query, default = request.query_params, list(self._clicks.group_periods())[-1]
+        view = View.read(COMPARE, query, default, [*PERIODS, ALL_TIME])
+        if self._clicks.is_too_old_for_groups(query) or (view.period == ALL_TIME and first_day is None):
+            return View(COMPARE, default), True
+        all_time_start = first_day if view.period == ALL_TIME else None
+        return View(COMPARE, view.period, view.dates, all_time_start=all_time_start), False
+
+    def _start_of_all_time(self, links: Iterable[Link]) -> date | None:
+        """Return when the first link was created, or None if that is before the daily counts begin."""
+        calendar = self._analytics.calendar
+        first = min([calendar.today, *(link.created_at.astimezone(calendar.zone).date() for link in links)])
+        return first if first >= calendar.first_single_day else None
+
+    async def _render_clicks(self, request: Request, view: View, links: Mapping[str, Link]) -> str:
+        period = self._period(view)
+        part = await render_text(
+            "comparison_clicks.html",
+            view=view,
+            shown=await self._clicks.compare(view.codes, period) if view.codes else None,
+            links=links,
+            period=period,
+            dates=format_period(period),
+            zone=reader_zone(request),
+        )
+        return with_version(part)
+
+    async def _suggest(self, principal: Principal, search: str, chosen: Sequence[str]) -> Sequence[Link]:
+        """Return the newest links that match. Without a search, suggest links only until there are two to compare."""
+        if not search and len(chosen) > 1:
+            return []
+        page = await self._links.list(principal, _MAX_SUGGESTIONS + len(chosen), None, ListView(q=search).selection)
+        return [link for link in page.links if link.code not in chosen][:_MAX_SUGGESTIONS]
+
+    async def _download(self, principal: Principal, view: View) -> Response:
+        period = self._period(view)
+        async with time_limit(MAX_DOWNLOAD_SECONDS):
+            clicked = clicked_links(self._analytics, self._links, principal, view.codes, period=period, value=None)
+            table = await table_by_link(clicked, time_columns(period, self._analytics.calendar.first_single_day))
+        return csv_download(table, ["clicks", "by", "link"], period)
+
+    def _period(self, view: View) -> Period:
+        return self._clicks.periods(view, is_group=True)[0]
