@@ -157,6 +157,20 @@ async def test_counted_links_are_saved_at_shutdown(
 
 
 @pytest.mark.usefixtures("_only_counted_links")
+async def test_links_that_are_not_saved_at_shutdown_are_logged(
+    stats: SqliteAnalytics, database: Database, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(maintenance, "_MAX_LAST_SAVE_SECONDS", 0.01)
+    monkeypatch.setattr(stats, "get_many", lambda _: asyncio.Event().wait())
+    counted_codes = {"a", "b"}
+    job = asyncio.create_task(maintenance.save_clicks_regularly(stats, LinkClicks(database), counted_codes))
+    await asyncio.sleep(0)
+    job.cancel()
+    await asyncio.wait([job])
+    assert [vars(record)["links"] for record in caplog.records if record.msg == "clicks_not_saved"] == [2]
+
+
+@pytest.mark.usefixtures("_only_counted_links")
 async def test_two_replicas_save_the_clicks_that_either_has_counted(stats: SqliteAnalytics, database: Database) -> None:
     replicas: list[set[str]] = [set(), set()]
     jobs: list[Any] = [maintenance.save_clicks_regularly(stats, LinkClicks(database), codes) for codes in replicas]

@@ -119,9 +119,13 @@ async def save_clicks_regularly(
                 LOG.warning("clicks_not_saved")
             await asyncio.sleep(_SAVE_SECONDS)
     finally:
-        with contextlib.suppress(TimeoutError, Unavailable):
-            async with asyncio.timeout(_MAX_LAST_SAVE_SECONDS):
-                await _save_counted(repository, link_clicks, counted_codes)
+        try:
+            with contextlib.suppress(TimeoutError, Unavailable):
+                async with asyncio.timeout(_MAX_LAST_SAVE_SECONDS):
+                    await _save_counted(repository, link_clicks, counted_codes)
+        finally:  # in a cancelled task, Python 3.11.2 raises CancelledError instead of TimeoutError
+            if counted_codes:
+                LOG.warning("clicks_not_saved", extra={"links": len(counted_codes)})
 
 
 async def _save_counted(repository: AnalyticsRepository, link_clicks: LinkClicks, counted_codes: set[str]) -> None:

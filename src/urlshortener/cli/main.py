@@ -190,7 +190,7 @@ def _add_change(parser: argparse.ArgumentParser) -> None:
     links.add_argument("--domain", action=_StoreOnce, help="links to this domain or its subdomains")
     text = "links that this person or API key has created, such as ana@example.org or 'key newsletter'"
     links.add_argument("--created-by", action=_StoreOnce, metavar="NAME", help=text)
-    text = "links in this state: %(choices)s (no clicks by people; may include links clicked in the last minute)"
+    text = "links in this state: %(choices)s (no clicks by people; may include links that were clicked recently)"
     links.add_argument("--state", action=_StoreOnce, choices=[*STATES, UNCLICKED], metavar="STATE", help=text)
     links.add_argument("--created-after", action=_StoreOnce, metavar="TIME", help="links created at TIME or later")
     links.add_argument("--created-before", action=_StoreOnce, metavar="TIME", help="links created before TIME")
