@@ -289,6 +289,14 @@ async def test_the_form_for_a_similar_link_opens_one_section(
     assert re.findall(r"<details[^>]* open>\s*<summary>([^<]*)", page.text) == [opened]
 
 
+async def test_a_link_that_always_passes_on_parameters_says_so(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/?a=1", code="cat", forward_query="merge")
+    await shorten(browser, "https://example.com/?a=1", code="dog")
+    for path in ("/ui?created=", "/ui/links/"):
+        assert "Adds the parameters" in text_of(await browser.get(f"{path}cat"))
+        assert "Adds the parameters" not in text_of(await browser.get(f"{path}dog"))
+
+
 async def test_forwarding_can_be_chosen_for_a_new_link(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat", forward_query="never", forward_path="on")
     await shorten(browser, "https://example.com/", code="dog")
