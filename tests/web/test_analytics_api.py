@@ -383,6 +383,26 @@ async def test_a_series_can_include_the_previous_period(
     assert [(item["count"], item["previous"]) for item in series["items"]] == [(1, 1), (1, 1)]
 
 
+@pytest.mark.parametrize("subject", ["cat", "summary"])
+@pytest.mark.parametrize(("query", "expected"), [({}, (2, 3)), ({"bots": "false"}, (1, 1))])
+async def test_a_series_can_leave_out_bots(
+    analytics: httpx.AsyncClient,
+    stats: SqliteAnalytics,
+    clock: Clock,
+    *,
+    subject: str,
+    query: dict[str, str],
+    expected: tuple[int, int],
+) -> None:
+    today, yesterday = clock.at - timedelta(hours=1), clock.at - timedelta(days=1)
+    by_people = [access_event("cat", n, at) for n, at in enumerate((today, yesterday))]
+    by_bots = [access_event("cat", n, at, user_agent="curl/8") for n, at in enumerate((today, yesterday, yesterday), 2)]
+    await stats.record([*by_people, *by_bots])
+    query = {**query, "interval": "day", "start": "2026-11-23", "previous": "true"}
+    [item] = (await analytics.get(f"/api/v1/analytics/{subject}/series", params=query)).json()["items"]
+    assert (item["count"], item["previous"]) == expected
+
+
 async def test_counts_can_be_read_as_csv(analytics: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
     sources = ("https://a.example/", "android-app://com.example", None)
     await stats.record([access_event("=1+1", n, clock.at, referer=source) for n, source in enumerate(sources)])

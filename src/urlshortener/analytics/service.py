@@ -321,6 +321,7 @@ class AnalyticsService:
         zone: tzinfo,
         *,
         compare: bool = False,
+        with_bots: bool = True,
     ) -> Series:
         """Return the number of clicks on an existing link for each hour or day in [start, end). Numbers may be 0.
 
@@ -334,7 +335,9 @@ class AnalyticsService:
             start = max(end - _DEFAULT_PERIOD[interval], oldest)
         else:
             start = _check_retention(start, "start", oldest)
-        return await self._count(code, interval, make_buckets(interval, start, end, zone), zone, compare=compare)
+        buckets = make_buckets(interval, start, end, zone)
+        before = buckets_before(buckets, interval, zone) if compare else None
+        return await self._count(code, buckets, before, with_bots=with_bots)
 
     async def people_series(
         self, code: str | LinkGroup, interval: Interval, period: Period, *, before: Period | None = None
@@ -383,12 +386,13 @@ class AnalyticsService:
         clicks = [clicks_by_people(records[day]) for day in days]
         return [*zip(buckets.starts, clicks, strict=False), (last, sum(rest.values()))]
 
-    async def _count(self, code: str, interval: Interval, buckets: Buckets, zone: tzinfo, *, compare: bool) -> Series:
-        before = buckets_before(buckets, interval, zone) if compare else None
-        if before is None or before.start < self.calendar.first_series_time:
-            counts = await self._reader.quarter_hours(code, quarter_hours_between(buckets.start, buckets.end))
+    async def _count(self, code: str, buckets: Buckets, before: Buckets | None, *, with_bots: bool) -> Series:
+        if before is not None and before.start < self.calendar.first_series_time:
+            before = None
+        wanted = quarter_hours_between(buckets.start if before is None else before.start, buckets.end)
+        counts = await self._reader.quarter_hours(code, wanted, with_bots=with_bots)
+        if before is None:
             return Series(sum_by_bucket(counts, buckets))
-        counts = await self._reader.quarter_hours(code, quarter_hours_between(before.start, buckets.end))
         previous = [count for _, count in sum_by_bucket(counts, before)]
         return Series(sum_by_bucket(counts, buckets), previous[-len(buckets.starts) :])
 

@@ -163,6 +163,8 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
     async def get_series(code: str, query: Annotated[SeriesQuery, Depends()]) -> Series:
         """Get the counts of a link by hour or day.
 
+        They include bots. With bots=false, they are the “Clicks by people” of the dashboard.
+
         With a filter such as country=DE, clicks are counted by whole days in the time zone of the service.
         """
         found, _ = await asyncio.gather(_find_series(analytics, code, query), analytics.get(code))
@@ -217,7 +219,9 @@ async def _find_series(analytics: AnalyticsService, code: str, query: SeriesQuer
     if not query.values:
         return Series.of(
             query.interval,
-            await analytics.series(code, query.interval, start, end, zone, compare=query.previous),
+            await analytics.series(
+                code, query.interval, start, end, zone, compare=query.previous, with_bots=query.bots
+            ),
         )
     if len(query.values) > 1 or query.interval != "day":
         raise InvalidParameter("Use only one filter, such as country=DE, and interval=day.", query.values[-1][0])

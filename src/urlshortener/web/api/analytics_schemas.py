@@ -37,6 +37,7 @@ class SeriesQuery:
     end: Annotated[str | None, Query(description=_END)] = None
     timezone: Annotated[str, Query(description="The IANA time zone in which hours and days begin.")] = "UTC"
     previous: Annotated[bool, Query(description="Also return the counts of the previous period.")] = False
+    bots: Annotated[bool, Query(description="Whether to count bots. With a filter, they are never counted.")] = True
     source: _Value = None
     country: _Value = None
     browser: _Value = None
