@@ -239,11 +239,11 @@ async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(
     url = "https://example.com/?utm_source=radio"
     change = Change(url, end, False, "Radio", "For\nQ1", ("a",), start, "https://example.org/", "merge", True)
     old = await links.service.update(ADMIN, "bgas", change, NO_HOSTS)
-    page = await browser.get(follow(await browser.get("/ui/links/bgas?tab=settings"), "Duplicate with a new name…"))
-    assert "Duplicate /bgas with a new name" in text_of(page) and 'name="replaces" value="bgas"' in page.text
+    page = await browser.get(follow(await browser.get("/ui/links/bgas?tab=settings"), "Choose another name…"))
+    assert "Choose another name for /bgas" in text_of(page) and 'name="replaces" value="bgas"' in page.text
     assert f"Target: {url}" in text_of(page)
     taken = text_of(await browser.post("/ui", data={"replaces": "bgas", "code": "bgas"}))
-    assert "Duplicate /bgas with a new name" in taken and "already leads to" in taken
+    assert "Choose another name for /bgas" in taken and "already leads to" in taken
 
     created = await browser.post("/ui", data={"replaces": "bgas", "code": "bags"}, follow_redirects=True)
     new = await links.service.get(ADMIN, "bags")
