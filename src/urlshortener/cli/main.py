@@ -110,7 +110,8 @@ def _fail(exit_code: int, error: Exception) -> int:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="urlshortener",
-        description="A URL shortener that counts every redirect exactly once.",
+        description="A URL shortener that counts every redirect exactly once.\n"
+        "To start it, run `urlshortener run`. It opens the ports 8080, 8081, 8090 and 8091 (see the settings below).",
         epilog=_settings_help(),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
