@@ -233,7 +233,7 @@ def _measure_updates(run: Run, database: str, shortener: Service, pages: Service
 
 
 def _pages(count: int) -> Mapping[str, str]:
-    comparison = "/ui/compare?" + "&".join(f"code={traffic.code_of(count - number)}" for number in range(25))
+    comparison = "/ui/clicks/compare?" + "&".join(f"code={traffic.code_of(count - number)}" for number in range(25))
     return {
         **{name: f"/ui?{query}" for name, query in _FILTERS.items()},
         "two characters without a match": "/ui?q=福袋",

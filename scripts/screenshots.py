@@ -84,7 +84,7 @@ PAGES = {
     "link-without-clicks": "/ui/links/poster",
     **{f"link-{tab}": f"/ui/links/webinar-newsletter?tab={tab}" for tab in ("settings", "qr", "history")},
     "tag": "/ui/tags/webinar",
-    "compare": "/ui/compare?code=pricing&code=webinar-newsletter&code=webinar-linkedin",
+    "compare": "/ui/clicks/compare?code=pricing&code=webinar-newsletter&code=webinar-linkedin",
     **{name: f"/ui/{name}" for name in ("clicks", "tags", "qr-codes", "import", "live")},
     **{name: f"/ui/{name}" for name in ("people", "keys", "activity", "health", "account")},
     "visitor-404": "/missing",

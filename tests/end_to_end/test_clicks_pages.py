@@ -320,7 +320,7 @@ def test_selected_links_are_compared(chromium: Browser, system: System, has_scri
         expect(rows).to_have_text([f"/{second}", f"/{first}"])
         page.get_by_label("Find a link to add").fill(third)
         page.keyboard.press("Enter")
-        page.get_by_role("link", name=f"+ /{third}").click()
+        page.get_by_role("button", name=f"+ /{third}").click()
         expect(rows).to_have_count(3)
         page.get_by_label(f"Remove /{first} from the comparison").click()
         expect(rows).to_have_text([f"/{second}", f"/{third}"])
@@ -352,7 +352,7 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
         "/ui/tags/town%20fair?period=today&browser=Chrome",
         "/ui/tags/town%20fair?period=all",
         "/ui/clicks?why=1",
-        f"/ui/compare?code={code}&period=today",
+        f"/ui/clicks/compare?code={code}&period=today",
         "/ui/tags?period=7d",
         "/ui/health",
     )

@@ -40,7 +40,6 @@ PAGES = (
     "/tags",
     "/tags/sale",
     "/clicks",
-    "/compare?" + "&".join(f"code=link-{number}" for number in range(24)) + "&q=link",
     "/clicks?period=30d&why=1&source=a-rather-long-host-name-1.example",
     "/qr-codes",
     "/qr-codes?tag=poster",
@@ -124,6 +123,14 @@ def last_three_months() -> tuple[date, date]:
     return (last - timedelta(days=75)).replace(day=1), last
 
 
+def largest_comparison(system: System, clicked_codes: Sequence[str]) -> str:
+    """Return the URL of a long comparison of many links with long codes, and with the results of a search."""
+    long_named = httpx.get(f"{system.shortener}/api/v1/urls?tag=long-names&limit=19", headers=WITH_KEY).json()["items"]
+    codes, today = [*clicked_codes[:5], *(link["code"] for link in long_named)], utc_now().date()
+    query = {"from": today - timedelta(days=60), "to": today, "code": codes, "q": "long-names"}
+    return f"{pages_of(system)}/ui/clicks/compare?{urlencode(query, doseq=True)}"
+
+
 def import_40_links(page: Page, system: System) -> str:
     """Return the URL of the page with the result."""
     page.goto(f"{pages_of(system)}/ui/import")
@@ -168,8 +175,7 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         page.get_by_role("button", name="日本語").click()  # its texts need the most bytes
         expect(page.locator("html")).to_have_attribute("lang", "ja")
         urls = [f"{pages_of(system)}/ui{path}" for path in (*PAGES, longest_graph, f"{longest_graph}&country=DE")]
-        comparison = {"from": utc_now().date() - timedelta(days=60), "to": utc_now().date(), "code": codes[:25]}
-        urls += [f"{pages_of(system)}/ui/compare?{urlencode(comparison, doseq=True)}"]
+        urls += [largest_comparison(system, codes)]
         urls += [imported, f"{imported}?qr"]
         follow_links(system, codes)  # for the page "Live"
         urls += [system.shortener + path for path in ("/docs", "/link-0+", "/unknown")]

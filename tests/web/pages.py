@@ -81,7 +81,7 @@ def text_of(page: httpx.Response) -> str:
 def figures(page: httpx.Response) -> dict[str, str]:
     """The numbers above the graph, by their names."""
     found = re.findall(r"<dt>(.*?)</dt><dd>(.*?)</dd>", page.text)
-    return {name: re.sub(r"<[^>]*>", "", number) for name, number in found}
+    return {re.sub(r"<[^>]*>", "", name).strip(): re.sub(r"<[^>]*>", "", number) for name, number in found}
 
 
 async def change(browser: httpx.AsyncClient, path: str = "/ui/change", **fields: str | list[str]) -> httpx.Response:

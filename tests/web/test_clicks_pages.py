@@ -232,7 +232,9 @@ async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.As
     assert "Previous period: Nov 17 – 19, 2026" in ended
     assert "up to the current time" not in ended and "time of day" not in ended
     today = text_of(await campaign.get("/ui/clicks?period=today"))
-    assert "Previous period: Nov 22, 2026, until this time of day" in today and "up to the current time" in today
+    assert (
+        "Previous period: Nov 22, 2026 (up to the current time of day)" in today and "up to the current time" in today
+    )
 
 
 async def test_the_explanation_derives_the_number_of_the_period(

@@ -2,21 +2,24 @@
 
 import html
 import re
+from dataclasses import replace
 from datetime import date, datetime, timedelta
+from urllib.parse import urlencode
 
 import httpx
 import pytest
 
-from tests.web.conftest import Clock, access_event
+from tests.web.conftest import RETENTION, Clock, access_event
 from tests.web.pages import change, figures, follow, shorten, sign_in, text_of
 from urlshortener.accounts.people import People
 from urlshortener.analytics.access_record import day_number
+from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import Role
 
-CAT_AND_DOG = "/ui/compare?code=cat&code=dog"
+CAT_AND_DOG = "/ui/clicks/compare?code=cat&code=dog"
 REFRESH = {"HX-Request": "true"}
 
 
@@ -44,6 +47,15 @@ async def create_on(browser: httpx.AsyncClient, clock: Clock, code: str, day: da
     clock.at = now
 
 
+def with_suggestion(page: httpx.Response, code: str) -> str:
+    """Return the URL that the button for a suggested link opens."""
+    form = page.text.partition('<form class="card"')[2].partition("</form>")[0]
+    assert f'name="code" value="{code}">+' in form
+    return "/ui/clicks/compare?" + urlencode(
+        [*re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', form), ("code", code)]
+    )
+
+
 def labelled(page: httpx.Response, label: str) -> str:
     [url] = re.findall(f'href="([^"]+)" aria-label="{label}"', page.text)
     return html.unescape(str(url))
@@ -52,8 +64,9 @@ def labelled(page: httpx.Response, label: str) -> str:
 async def test_each_link_has_its_own_daily_clicks_without_bots(browser: httpx.AsyncClient) -> None:
     page = await browser.get(f"{CAT_AND_DOG}&code=cat")
     assert data_table(page) == {"Day": ["/cat", "/dog"], "Nov 10": ["2", "0"], "Nov 23": ["1", "4"]}
-    assert "/dog4 57% /cat3 43%" in text_of(page) and figures(page) == {"Clicks by people": "7"}
-    assert "The last point is not complete yet." in page.text
+    assert "/dog4 57% /cat3 43%" in text_of(page)
+    assert figures(page) == {"Clicks by people": "7", "/cat": "3", "/dog": "4"}
+    assert "Faint lines: Today so far" in page.text
 
 
 async def test_a_single_day_is_shown_by_hour(browser: httpx.AsyncClient, clock: Clock) -> None:
@@ -61,10 +74,16 @@ async def test_a_single_day_is_shown_by_hour(browser: httpx.AsyncClient, clock: 
     assert data_table(page) == {"Hour": ["/cat", "/dog"], f"{clock.at.hour - 1:02}:00": ["1", "4"]}
 
 
+@pytest.mark.parametrize("calendar", [Calendar(Clock(), replace(RETENTION, quarter_hours=timedelta(days=7)))])
+async def test_a_day_whose_hours_were_deleted_still_has_its_clicks(browser: httpx.AsyncClient) -> None:
+    page = await browser.get(f"{CAT_AND_DOG}&from=2026-11-10&to=2026-11-10")
+    assert data_table(page) == {"Day": ["/cat", "/dog"], "Nov 10": ["2", "0"]} and "<figure>" not in page.text
+
+
 async def test_chosen_dates_keep_the_links(browser: httpx.AsyncClient) -> None:
     page = await browser.get(f"{CAT_AND_DOG}&from=2026-11-09&to=2026-11-11")
     assert data_table(page) == {"Day": ["/cat", "/dog"], "Nov 10": ["2", "0"]}
-    assert "not complete" not in page.text
+    assert "so far" not in page.text
     form = page.text.partition('<form class="dates"')[2].partition("</form>")[0]
     assert re.findall('name="code" value="(\\w+)"', form) == ["cat", "dog"]
 
@@ -74,19 +93,19 @@ async def test_a_period_without_daily_counts_is_replaced(browser: httpx.AsyncCli
     await create_on(browser, clock, "old", date(2026, 7, 1))
     page = await browser.get(f"{CAT_AND_DOG}&code=old&{period}")
     assert "All time" not in page.text
-    assert "a more recent period is shown" in page.text and figures(page) == {"Clicks by people": "7"}
+    assert "a more recent period is shown" in page.text and figures(page)["Clicks by people"] == "7"
 
 
 async def test_all_time_begins_when_the_first_link_was_created(browser: httpx.AsyncClient, clock: Clock) -> None:
     await create_on(browser, clock, "old", date(2026, 10, 2))
     page = await browser.get(follow(await browser.get(f"{CAT_AND_DOG}&code=old"), "All time"))
-    assert "Oct 2 – Nov 23, 2026" in text_of(page) and figures(page) == {"Clicks by people": "7"}
+    assert "Oct 2 – Nov 23, 2026" in text_of(page) and figures(page)["Clicks by people"] == "7"
 
 
 async def test_the_graph_has_the_five_most_clicked_links_and_the_table_has_all(browser: httpx.AsyncClient) -> None:
     for code in ("fox", "gnu", "hen"):
         await shorten(browser, "https://example.com/", code=code, title=code)
-    page = await browser.get("/ui/compare", params={"code": ["eel", "fox", "gnu", "hen", "cat", "dog"]})
+    page = await browser.get("/ui/clicks/compare", params={"code": ["eel", "fox", "gnu", "hen", "cat", "dog"]})
     assert data_table(page)["Day"] == ["/eel", "/fox", "/gnu", "/cat", "/dog"]
     assert "/hen0" in text_of(page) and "The graph shows the 5 links with the most clicks." in page.text
 
@@ -94,23 +113,24 @@ async def test_the_graph_has_the_five_most_clicked_links_and_the_table_has_all(b
 async def test_links_are_added_and_removed(browser: httpx.AsyncClient) -> None:
     page = await browser.get(follow(await browser.get("/ui/links/cat?period=7d"), "Compare with other links"))
     assert "+ /eel" in page.text and "+ /cat" not in page.text
-    page = await browser.get(follow(page, r"\+ /dog"))
+    page = await browser.get(with_suggestion(page, "dog"))
     assert "+ /eel" not in page.text, "two links need no suggestions"
     page = await browser.get(page.url.copy_add_param("q", "/eel"))
-    page = await browser.get(follow(page, r"\+ /eel"))
-    assert labelled(page, "Remove /dog from the comparison") == "/ui/compare?period=7d&code=cat&code=eel"
+    page = await browser.get(with_suggestion(page, "eel"))
+    assert labelled(page, "Remove /dog from the comparison") == "/ui/clicks/compare?period=7d&code=cat&code=eel"
     assert "No other links match" in (await browser.get(f"{CAT_AND_DOG}&q=dog")).text
 
 
 @pytest.mark.parametrize("code", ["dog", "unknown", "%00", ""])
 async def test_deleted_and_unknown_links_are_left_out(browser: httpx.AsyncClient, code: str) -> None:
     await browser.post("/ui/links/dog", data={"delete": "yes"})
-    page = await browser.get(f"/ui/compare?code=cat&code={code}")
-    assert "Some links are left out" in page.text and data_table(page)["Day"] == ["/cat"]
+    page = await browser.get(f"/ui/clicks/compare?code=cat&code={code}")
+    assert "Some links are not shown" in page.text and data_table(page)["Day"] == ["/cat"]
+    assert "Some links are not shown" in (await browser.get(page.url, headers=REFRESH)).text
 
 
 async def test_the_file_also_has_the_links_without_clicks(browser: httpx.AsyncClient) -> None:
-    page = await browser.get("/ui/compare?code=eel&code=cat&from=2026-11-10&to=2026-11-11")
+    page = await browser.get("/ui/clicks/compare?code=eel&code=cat&from=2026-11-10&to=2026-11-11")
     assert (await browser.get(follow(page, "Clicks by link and day"))).text.split() == [
         "\ufeffcode,title,url,tags,clicks,2026-11-10,2026-11-11",
         "cat,cat,https://example.com/,pets,2,2,0",
@@ -120,18 +140,18 @@ async def test_the_file_also_has_the_links_without_clicks(browser: httpx.AsyncCl
 
 async def test_the_list_compares_selected_or_matching_links(browser: httpx.AsyncClient) -> None:
     selected = await change(browser, "/ui/change?period=7d", action="compare", code=["dog", "cat"])
-    assert selected.headers["Location"] == "/ui/compare?period=7d&code=dog&code=cat"
+    assert selected.headers["Location"] == "/ui/clicks/compare?period=7d&code=dog&code=cat"
     matching = await change(browser, "/ui/change?q=eel", action="compare", all="yes", code=["cat"])
-    assert matching.headers["Location"] == "/ui/compare?code=eel"
+    assert matching.headers["Location"] == "/ui/clicks/compare?code=eel"
 
 
 async def test_at_most_25_links_are_compared(browser: httpx.AsyncClient) -> None:
     codes = [f"link{number}" for number in range(26)]
     for code in codes:
         await shorten(browser, "https://example.com/", code=code)
-    full = await browser.get("/ui/compare", params={"code": codes[:25]})
+    full = await browser.get("/ui/clicks/compare", params={"code": codes[:25]})
     assert full.status_code == 200 and "Find a link to add" not in full.text
-    too_many = await browser.get("/ui/compare", params={"code": codes})
+    too_many = await browser.get("/ui/clicks/compare", params={"code": codes})
     assert too_many.status_code == 422
     for page in (full, too_many, await change(browser, action="compare", all="yes")):
         assert "At most 25 links can be compared." in page.text
@@ -140,8 +160,8 @@ async def test_at_most_25_links_are_compared(browser: httpx.AsyncClient) -> None
 @pytest.mark.parametrize("path", ["/ui/clicks", "/ui/tags/pets"])
 async def test_a_viewer_compares_the_most_clicked_links(browser: httpx.AsyncClient, people: People, path: str) -> None:
     await sign_in(browser, people, Role.VIEWER)
-    page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare in one graph"))
-    assert data_table(page)["Day"][:2] == ["/dog", "/cat"] and figures(page) == {"Clicks by people": "5"}
+    page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Show a line for each link"))
+    assert data_table(page)["Day"][:2] == ["/dog", "/cat"] and figures(page)["/dog"] == "4"
 
 
 async def test_a_refresh_sends_the_clicks_only_if_they_have_changed(
@@ -151,7 +171,7 @@ async def test_a_refresh_sends_the_clicks_only_if_they_have_changed(
     url = f"{CAT_AND_DOG}&shown={version}"
     assert (await browser.get(url, headers=REFRESH)).status_code == 204
     await stats.record([access_event("cat", 99, clock.at)])
-    assert figures(await browser.get(url, headers=REFRESH)) == {"Clicks by people": "8"}
+    assert figures(await browser.get(url, headers=REFRESH))["Clicks by people"] == "8"
 
 
 async def test_the_page_opens_while_the_clicks_cannot_be_read(

@@ -293,8 +293,8 @@ async def test_a_link_that_always_passes_on_parameters_says_so(browser: httpx.As
     await shorten(browser, "https://example.com/?a=1", code="cat", forward_query="merge")
     await shorten(browser, "https://example.com/?a=1", code="dog")
     for path in ("/ui?created=", "/ui/links/"):
-        assert "Adds the parameters" in text_of(await browser.get(f"{path}cat"))
-        assert "Adds the parameters" not in text_of(await browser.get(f"{path}dog"))
+        assert "Passes query parameters on" in text_of(await browser.get(f"{path}cat"))
+        assert "Passes query parameters on" not in text_of(await browser.get(f"{path}dog"))
 
 
 async def test_forwarding_can_be_chosen_for_a_new_link(browser: httpx.AsyncClient, links: Links) -> None:

@@ -151,6 +151,7 @@ async def test_the_sign_in_page_appears_without_the_database(
         "/ui/links/cat?period=7d&country=DE",
         "/ui?tag=spring+sale&sort=clicks",
         "/ui/tags/sale",
+        "/ui/clicks/compare?period=7d&code=cat&code=dog",
         "/ui/health",
         "/ui/tags/wait...",
         "/ui/tags/spring%20sale?period=7d",

@@ -68,6 +68,10 @@ class Series:
     buckets: Sequence[tuple[datetime, int]]  # start of the hour or day, and its clicks
     previous: Sequence[int] | None = None  # clicks in the previous period; None if not requested, or already deleted
 
+    @property
+    def starts(self) -> Sequence[datetime]:
+        return [start for start, _ in self.buckets]
+
     def position_at(self, time: datetime) -> int:
         """Return the position of the bucket that contains a time, or of the nearest one."""
         return sum(start <= time for start, _ in self.buckets[1:])

@@ -227,7 +227,7 @@ def find_target_changes(changes: Sequence[LinkChange], clicks: Clicks | None, zo
     """Return the target changes in the period of a graph. Each formatted time maps to the index of its point."""
     if clicks is None or not clicks.graph.buckets:
         return {}
-    starts = [at for at, _ in clicks.graph.buckets]
+    starts = clicks.graph.starts
     return {
         clicks.axis.label(change.changed_at, zone): bisect_right(starts, change.changed_at) - 1
         for change in reversed(changes)

@@ -130,7 +130,7 @@ class Clicks:
 
     @property
     def axis(self) -> TimeAxis:
-        return TimeAxis(self.graph.buckets, self.interval if self.graph is self.series else "month", self.zone)
+        return TimeAxis(self.graph.starts, self.interval if self.graph is self.series else "month", self.zone)
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +181,7 @@ class ClicksReader:
             return None
 
     async def compare(self, codes: Sequence[str], period: Period) -> Comparison | None:
-        """Like `read_comparison`, but return None while the clicks cannot be read."""
+        """Compare the clicks on existing links. Return None while they cannot be read."""
         try:
             async with asyncio.timeout(_MAX_SECONDS):
                 return await read_comparison(self._analytics, codes, period)

@@ -3,14 +3,15 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import date
 
 from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.service import AnalyticsService, Series
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.time_axis import MAX_POINTS, TimeAxis, by_month
 
-MAX_LINES = 5
-"""More lines would be hard to tell apart."""
+MAX_GRAPH_LINES = 5
+"""More lines would be hard to tell apart. `comparison_clicks.html` has a style for each."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,9 +45,9 @@ async def read_comparison(analytics: AnalyticsService, codes: Sequence[str], per
     calendar = analytics.calendar
     daily = await analytics.daily_people_series(codes, period)
     totals = Counter({code: _total(daily[code]) for code in codes})
-    most_clicked = dict(totals.most_common(MAX_LINES))
+    most_clicked = dict(totals.most_common(MAX_GRAPH_LINES))
     drawn = {code: daily[code] for code in codes if code in most_clicked}
-    interval = _interval(period)
+    interval = _interval(period, calendar.first_series_day)
     if interval == "hour":
         drawn = {code: await analytics.people_series(code, "hour", period) for code in drawn}
         totals = Counter({**totals, **{code: _total(series) for code, series in drawn.items()}})  # they may have grown
@@ -56,14 +57,16 @@ async def read_comparison(analytics: AnalyticsService, codes: Sequence[str], per
     return Comparison(
         dict(totals.most_common()),
         {code: [count for _, count in series.buckets] for code, series in drawn.items()},
-        TimeAxis(first.buckets, interval, calendar.zone),
+        TimeAxis(first.starts, interval, calendar.zone),
         first.position_at(calendar.now()) if period.end > calendar.today else None,
     )
 
 
-def _interval(period: Period) -> str:
+def _interval(period: Period, first_day_with_hours: date) -> str:
     days = len(period.day_numbers)
-    return "hour" if days == 1 else "day" if days <= MAX_POINTS else "month"
+    if days == 1 and period.start >= first_day_with_hours:
+        return "hour"
+    return "day" if days <= MAX_POINTS else "month"
 
 
 def _total(series: Series) -> int:

@@ -48,11 +48,11 @@ class ComparisonPage:
             raise InvalidParameter(TOO_MANY_LINKS, "code")
         links = await find_links(self._links, principal, requested)
         periods, first_day = self._clicks.group_periods(), self._start_of_all_time(links.values())
-        view, is_too_old = self._view(request, first_day)
-        view = replace(view, codes=tuple(code for code in requested if code in links))
+        view, is_period_replaced = self._view(request, first_day)
+        view = replace(view, codes=[code for code in requested if code in links])
         if "csv" in request.query_params:
             return await self._download(principal, view)
-        part = await self._render_clicks(request, view, links)
+        part = await self._render_clicks(request, view, links, is_complete=len(links) == len(requested))
         if is_partial(request):
             return refresh(request, part)
         search = ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request)).q
@@ -62,8 +62,7 @@ class ComparisonPage:
             view=view,
             periods={**periods, ALL_TIME: Message("All time")} if first_day else periods,
             days=self._clicks.available_days(is_group=True),
-            is_period_replaced=is_too_old,
-            has_missing_links=len(links) < len(requested),
+            is_period_replaced=is_period_replaced,
             is_full=len(links) == MAX_COMPARED_LINKS,
             too_many_links=TOO_MANY_LINKS,
             search=search,
@@ -80,18 +79,21 @@ class ComparisonPage:
         return View(COMPARE, view.period, view.dates, all_time_start=all_time_start), False
 
     def _start_of_all_time(self, links: Iterable[Link]) -> date | None:
-        """Return when the first link was created, or None if that is before the daily counts begin."""
+        """Return the day on which the oldest link was created, or None if it is before the daily counts begin."""
         calendar = self._analytics.calendar
         first = min([calendar.today, *(link.created_at.astimezone(calendar.zone).date() for link in links)])
         return first if first >= calendar.first_single_day else None
 
-    async def _render_clicks(self, request: Request, view: View, links: Mapping[str, Link]) -> str:
+    async def _render_clicks(
+        self, request: Request, view: View, links: Mapping[str, Link], *, is_complete: bool
+    ) -> str:
         period = self._period(view)
         part = await render_text(
             "comparison_clicks.html",
             view=view,
             shown=await self._clicks.compare(view.codes, period) if view.codes else None,
             links=links,
+            is_complete=is_complete,
             period=period,
             dates=format_period(period),
             zone=reader_zone(request),

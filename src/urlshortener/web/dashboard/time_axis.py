@@ -17,13 +17,18 @@ _DAY_AND_YEAR_PATTERN = Message("MMM d, yyyy")
 # Translators: a date pattern
 _MONTH_PATTERN = Message("MMM yyyy")
 _NAMES = {"hour": Message("Hour"), "day": Message("Day"), "month": Message("Month")}
+_CURRENT_NAMES = {
+    "hour": Message("This hour so far"),
+    "day": Message("Today so far"),
+    "month": Message("This month so far"),
+}
 
 
 @dataclass(frozen=True, slots=True)
 class TimeAxis:
     """The points of a graph. Hours are labelled in the reader's time zone, and days in that of the service."""
 
-    points: Sequence[tuple[datetime, int]]  # see `Series.buckets`
+    starts: Sequence[datetime]  # of the points
     interval: str  # what a point stands for: `hour`, `day` or `month`
     zone: tzinfo  # in which days begin
 
@@ -32,18 +37,23 @@ class TimeAxis:
         """The heading for a column of labels."""
         return _NAMES[self.interval]
 
+    @property
+    def current_name(self) -> str:
+        """The name of the point that has not ended yet."""
+        return _CURRENT_NAMES[self.interval]
+
     def label(self, at: datetime, reader_zone: tzinfo) -> str:
         """Format a time. A day has a year only if the graph covers more than one."""
         if self.interval == "hour":
             return local_time(at, reader_zone, "HH:mm")
         if self.interval == "month":
             return local_time(at, self.zone, _MONTH_PATTERN)
-        first, last = (self.points[end][0].astimezone(self.zone) for end in (0, -1))
+        first, last = (self.starts[end].astimezone(self.zone) for end in (0, -1))
         return local_time(at, self.zone, DAY_AND_MONTH if first.year == last.year else _DAY_AND_YEAR_PATTERN)
 
     def ticks(self, reader_zone: tzinfo) -> Mapping[float, str]:
         """Return a few labels by their position in percent. Days have no year, so that the labels fit on a phone."""
-        times = {x: self.points[position][0] for position, x in chart.label_positions(len(self.points)).items()}
+        times = {x: self.starts[position] for position, x in chart.label_positions(len(self.starts)).items()}
         if self.interval == "day":
             return {x: local_time(at, self.zone, DAY_AND_MONTH) for x, at in times.items()}
         return {x: self.label(at, reader_zone) for x, at in times.items()}
