@@ -163,7 +163,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
     async def get_series(code: str, query: Annotated[SeriesQuery, Depends()]) -> Series:
         """Get the counts of a link by hour or day.
 
-        They include bots. With bots=false, they are the “Clicks by people” of the dashboard.
+        The counts include bots. With bots=false, they match “Clicks by people” in the dashboard.
 
         With a filter such as country=DE, clicks are counted by whole days in the time zone of the service.
         """

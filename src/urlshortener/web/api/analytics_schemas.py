@@ -18,6 +18,10 @@ from urlshortener.web.api.problem_schema import OMITTED
 Dimension = Literal["source", "country", "browser", "system", "device", "city"]
 
 _ACCESS_COUNT = "All redirects, including those of bots. Subtract `bots` to get the dashboard's “Clicks by people”."
+_PREVIOUS = (
+    "The previous period. Omitted if its counts were deleted. It has whole days, while the dashboard compares a period "
+    "that includes today only up to the current time of day."
+)
 _START = "A time with a time zone, or a date. Default: 24 hours before the end, or 30 days for interval=day."
 _END = "A time with a time zone, or a date (exclusive). Default: now."
 
@@ -93,7 +97,7 @@ class LinkAnalytics:
     ]
     start: Annotated[date, Field(description="The first day.")] = OMITTED
     end: Annotated[date, Field(description="The day after the last day.")] = OMITTED
-    previous: Annotated[Totals, Field(description="The previous period. Omitted if its counts were deleted.")] = OMITTED
+    previous: Annotated[Totals, Field(description=_PREVIOUS)] = OMITTED
 
     @classmethod
     def of(cls, stats: LinkStats) -> "LinkAnalytics":
@@ -137,7 +141,7 @@ class Summary:
     access_count: Annotated[int, Field(description=_ACCESS_COUNT)]
     bots: int
     visitors: Annotated[int, Field(description="The sum of each link's distinct visitors on each day, including bots.")]
-    previous: Annotated[Totals, Field(description="The previous period. Omitted if its counts were deleted.")] = OMITTED
+    previous: Annotated[Totals, Field(description=_PREVIOUS)] = OMITTED
 
     @classmethod
     def of(cls, as_of: datetime, stats: PeriodStats, previous: PeriodStats | None) -> "Summary":
