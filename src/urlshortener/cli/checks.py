@@ -225,7 +225,9 @@ async def check_spool(settings: Settings) -> list[Finding]:
         else ""
     )
     description = Message(
-        "%(size)s of clicks, which may already be counted%(age)s", size=format_size(spool.bytes), age=age
+        "%(size)s of buffered clicks, which may already have been counted%(age)s",
+        size=format_size(spool.bytes),
+        age=age,
     )
     findings = [ok(subject, description)]
     if spool.bytes > _NEARLY_FULL * settings.spool_max_bytes or spool.free_bytes < settings.spool_max_bytes // 100:

@@ -82,7 +82,7 @@ EVENTS: Mapping[str, str] = {
     "location_database_unreadable": "The location database cannot be read, so the previous data remains in use.",
     "tag_sums_updated": "The sums of tags were updated. The line has the number of tags and the duration.",
     "tag_sums_postponed": "The clicks for a tag could not be added up in advance. Its page may be slow for an hour.",
-    "clicks_not_saved": "The clicks of links could not be copied to the links database. The next run tries again.",
+    "clicks_not_saved": "The clicks of links could not be copied to the links database. They are copied later.",
     "last_uses_not_saved": "The last uses of API keys and sessions could not be saved. The next run tries again.",
     "tidy_postponed": "Analytics data could not be moved or deleted. The next run tries again.",
     # telemetry
