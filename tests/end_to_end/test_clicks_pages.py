@@ -345,6 +345,9 @@ def test_the_other_tags_are_loaded_if_one_fails(chromium: Browser, system: Syste
 def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system: System) -> None:
     code = create_link(system, tags=["town fair"])
     click(system, code)
+    long_code = create_link(system, code=code.ljust(64, "w"))
+    create_link(system, f"https://example.com/document/{'w' * 100}")
+    click(system, long_code)
     pages = (
         f"/ui/links/{code}?why=1",
         f"/ui/links/{code}?tab=qr",
@@ -353,6 +356,7 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
         "/ui/tags/town%20fair?period=all",
         "/ui/clicks?why=1",
         f"/ui/clicks/compare?code={code}&period=today",
+        f"/ui/clicks/compare?code={long_code}&q=document",
         "/ui/tags?period=7d",
         "/ui/health",
     )

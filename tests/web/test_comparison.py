@@ -66,7 +66,7 @@ async def test_each_link_has_its_own_daily_clicks_without_bots(browser: httpx.As
     assert data_table(page) == {"Day": ["/cat", "/dog"], "Nov 10": ["2", "0"], "Nov 23": ["1", "4"]}
     assert "/dog4 57% /cat3 43%" in text_of(page)
     assert figures(page) == {"Clicks by people": "7", "/cat": "3", "/dog": "4"}
-    assert "Faint lines: Today so far" in page.text
+    assert "still being counted" in page.text
 
 
 async def test_a_single_day_is_shown_by_hour(browser: httpx.AsyncClient, clock: Clock) -> None:
@@ -83,7 +83,7 @@ async def test_a_day_whose_hours_were_deleted_still_has_its_clicks(browser: http
 async def test_chosen_dates_keep_the_links(browser: httpx.AsyncClient) -> None:
     page = await browser.get(f"{CAT_AND_DOG}&from=2026-11-09&to=2026-11-11")
     assert data_table(page) == {"Day": ["/cat", "/dog"], "Nov 10": ["2", "0"]}
-    assert "so far" not in page.text
+    assert "still being counted" not in page.text
     form = page.text.partition('<form class="dates"')[2].partition("</form>")[0]
     assert re.findall('name="code" value="(\\w+)"', form) == ["cat", "dog"]
 
@@ -111,10 +111,10 @@ async def test_the_graph_has_the_five_most_clicked_links_and_the_table_has_all(b
 
 
 async def test_links_are_added_and_removed(browser: httpx.AsyncClient) -> None:
-    page = await browser.get(follow(await browser.get("/ui/links/cat?period=7d"), "Compare with other links"))
-    assert "+ /eel" in page.text and "+ /cat" not in page.text
+    page = await browser.get(follow(await browser.get("/ui/links/cat?period=7d"), "Compare links"))
+    assert "/eel</button>" in page.text and "/cat</button>" not in page.text
     page = await browser.get(with_suggestion(page, "dog"))
-    assert "+ /eel" not in page.text, "two links need no suggestions"
+    assert "/eel</button>" not in page.text, "two links need no suggestions"
     page = await browser.get(page.url.copy_add_param("q", "/eel"))
     page = await browser.get(with_suggestion(page, "eel"))
     assert labelled(page, "Remove /dog from the comparison") == "/ui/clicks/compare?period=7d&code=cat&code=eel"
@@ -160,8 +160,13 @@ async def test_at_most_25_links_are_compared(browser: httpx.AsyncClient) -> None
 @pytest.mark.parametrize("path", ["/ui/clicks", "/ui/tags/pets"])
 async def test_a_viewer_compares_the_most_clicked_links(browser: httpx.AsyncClient, people: People, path: str) -> None:
     await sign_in(browser, people, Role.VIEWER)
-    page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Show a line for each link"))
+    page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare links"))
+    assert "Invite a colleague" not in page.text
     assert data_table(page)["Day"][:2] == ["/dog", "/cat"] and figures(page)["/dog"] == "4"
+
+
+async def test_an_admin_who_shares_the_page_can_invite_a_colleague(browser: httpx.AsyncClient) -> None:
+    assert follow(await browser.get(CAT_AND_DOG), "Invite a colleague") == "/ui/people"
 
 
 async def test_a_refresh_sends_the_clicks_only_if_they_have_changed(

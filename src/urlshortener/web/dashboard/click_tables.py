@@ -47,7 +47,7 @@ async def clicked_links(
     for step in _steps(codes):
         by_code = await find_links(links, principal, step)
         for code, by_day in (await analytics.clicks_by_link_and_day(step, period, value)).items():
-            if (clicks := sum(by_day.values())) or (chosen and not value):
+            if (clicks := sum(by_day.values())) or (chosen is not None and not value):
                 yield ClickedLink(code, by_code.get(code), clicks, by_day)
 
 

@@ -26,8 +26,8 @@ async def render_clicks(
 ) -> str:
     """Return the part as HTML, with a hash of its content.
 
-    `target_changes` is the result of `find_target_changes`. `links` has the most clicked links, by code.
-    `short_url` is shown as a link if there are no clicks yet.
+    `target_changes` is the result of `find_target_changes`. `links` has the link of the page, or the most clicked
+    links, by code. `short_url` is shown as a link if there are no clicks yet.
     """
     part = await render_text(
         "clicks.html",

@@ -52,7 +52,7 @@ class ComparisonPage:
         view = replace(view, codes=[code for code in requested if code in links])
         if "csv" in request.query_params:
             return await self._download(principal, view)
-        part = await self._render_clicks(request, view, links, is_complete=len(links) == len(requested))
+        part = await self._render_clicks(request, view, links, has_missing_links=len(links) < len(requested))
         if is_partial(request):
             return refresh(request, part)
         search = ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request)).q
@@ -70,7 +70,7 @@ class ComparisonPage:
         )
 
     def _view(self, request: Request, first_day: date | None) -> tuple[View, bool]:
-        """Return the requested period, and whether it was replaced because it begins before the daily counts."""
+        """Return a view without links, and whether its period replaces one that begins before the daily counts."""
         query, default = request.query_params, list(self._clicks.group_periods())[-1]
         view = View.read(COMPARE, query, default, [*PERIODS, ALL_TIME])
         if self._clicks.is_too_old_for_groups(query) or (view.period == ALL_TIME and first_day is None):
@@ -85,7 +85,7 @@ class ComparisonPage:
         return first if first >= calendar.first_single_day else None
 
     async def _render_clicks(
-        self, request: Request, view: View, links: Mapping[str, Link], *, is_complete: bool
+        self, request: Request, view: View, links: Mapping[str, Link], *, has_missing_links: bool
     ) -> str:
         period = self._period(view)
         part = await render_text(
@@ -93,7 +93,7 @@ class ComparisonPage:
             view=view,
             shown=await self._clicks.compare(view.codes, period) if view.codes else None,
             links=links,
-            is_complete=is_complete,
+            has_missing_links=has_missing_links,
             period=period,
             dates=format_period(period),
             zone=reader_zone(request),

@@ -186,7 +186,9 @@ class LinkPages:
         )
         short_url = f"{self._public_url.of(request.scope)}/{link.code}" if link.destination.is_live(self._now()) else ""
         target_changes = find_target_changes(history.changes, clicks, zone)
-        part = await render_clicks(view, clicks, explanation, zone, target_changes=target_changes, short_url=short_url)
+        part = await render_clicks(
+            view, clicks, explanation, zone, target_changes=target_changes, links={link.code: link}, short_url=short_url
+        )
         if is_partial(request):
             return refresh(request, part)
         days = self._clicks.available_days(is_group=False)

@@ -17,11 +17,6 @@ _DAY_AND_YEAR_PATTERN = Message("MMM d, yyyy")
 # Translators: a date pattern
 _MONTH_PATTERN = Message("MMM yyyy")
 _NAMES = {"hour": Message("Hour"), "day": Message("Day"), "month": Message("Month")}
-_CURRENT_NAMES = {
-    "hour": Message("This hour so far"),
-    "day": Message("Today so far"),
-    "month": Message("This month so far"),
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,11 +31,6 @@ class TimeAxis:
     def name(self) -> str:
         """The heading for a column of labels."""
         return _NAMES[self.interval]
-
-    @property
-    def current_name(self) -> str:
-        """The name of the point that has not ended yet."""
-        return _CURRENT_NAMES[self.interval]
 
     def label(self, at: datetime, reader_zone: tzinfo) -> str:
         """Format a time. A day has a year only if the graph covers more than one."""
