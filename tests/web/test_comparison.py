@@ -149,8 +149,8 @@ async def test_at_most_25_links_are_compared(browser: httpx.AsyncClient) -> None
     codes = [f"link{number}" for number in range(26)]
     for code in codes:
         await shorten(browser, "https://example.com/", code=code)
-    full = await browser.get("/ui/clicks/compare", params={"code": codes[:25]})
-    assert full.status_code == 200 and "Find a link to add" not in full.text
+    full = await browser.get("/ui/clicks/compare", params={"code": codes[:25], "q": "link"})
+    assert full.status_code == 200 and "a link to add" not in full.text
     too_many = await browser.get("/ui/clicks/compare", params={"code": codes})
     assert too_many.status_code == 422
     for page in (full, too_many, await change(browser, action="compare", all="yes")):

@@ -102,7 +102,7 @@ class ComparisonPage:
 
     async def _suggest(self, principal: Principal, search: str, chosen: Sequence[str]) -> Sequence[Link]:
         """Return the newest links that match. Without a search, suggest links only until there are two to compare."""
-        if not search and len(chosen) > 1:
+        if len(chosen) == MAX_COMPARED_LINKS or (not search and len(chosen) > 1):
             return []
         page = await self._links.list(principal, _MAX_SUGGESTIONS + len(chosen), None, ListView(q=search).selection)
         return [link for link in page.links if link.code not in chosen][:_MAX_SUGGESTIONS]
