@@ -61,7 +61,6 @@ _HEADERS = {
 _STEP_SECONDS = 0.00025
 
 _TYPES = {
-    "htmx.min.js": "text/javascript",
     "script.js": "text/javascript",
     "style.css": "text/css",
     "icon.svg": "image/svg+xml",
@@ -75,9 +74,10 @@ _OMITTED = {
 
 def _read_static_file(name: str) -> bytes:
     """Read a file without its comments and needless spaces, which would add to the size of a first visit."""
-    content = resources.files(__package__).joinpath("static", name).read_bytes()
-    if name == "script.js":
-        return bytes(jsmin(content))
+    folder = resources.files(__package__) / "static"
+    content = (folder / name).read_bytes()
+    if name == "script.js":  # includes htmx, because one file transfers fewer bytes than two
+        return b'"use strict";' + (folder / "htmx.min.js").read_bytes() + bytes(jsmin(content))
     return re.sub(_OMITTED[name], b"", content) if name in _OMITTED else content
 
 

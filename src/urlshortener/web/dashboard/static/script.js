@@ -1,6 +1,5 @@
-"use strict";
-
 // Makes the pages more convenient. Everything except copying works without this script.
+// It is served in one file with htmx, in strict mode (see render.py).
 // Do not nest template literals: the minifier (rjsmin) does not support that.
 
 // The page contains the texts of this script in the language of the reader, see layout.html.
