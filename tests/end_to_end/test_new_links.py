@@ -89,8 +89,12 @@ def test_a_campaign_is_added_to_the_target_and_offered_again(chromium: Browser, 
         assert shown == "https://example.com/?a=%20&utm_source=news%20%26%20more&utm_campaign=spring#top"
         page.get_by_label("Shorten a link").fill(TARGET)
         page.get_by_text("Campaign (UTM)").click()
+        page.get_by_label("Campaign term").fill("shoes")
+        page.context.set_offline(True)  # no request is needed
         page.get_by_role("button", name="news & more · spring").click()
         expect(page.get_by_label("Campaign source")).to_have_value("news & more")
+        expect(page.get_by_label("Campaign term")).to_be_empty()
+        expect(page.get_by_text("The short link will lead to")).to_contain_text("utm_campaign=spring")
         expect(page.get_by_label("Shorten a link")).to_have_value(TARGET)
 
 

@@ -851,6 +851,15 @@ document.addEventListener("input", ({ target }) => {
   if (target.matches("#url, [name^=utm_]") && target.form?.querySelector("[data-target]")) showTarget(target.form);
 });
 
+// "Use again" fills in the fields without a request, because "Shorten" would be ignored until the response arrives.
+document.addEventListener("click", (event) => {
+  if (event.target.name !== "fill") return;
+  event.preventDefault();
+  const { form, value } = event.target;
+  const campaign = new URLSearchParams(value);
+  for (const field of form.querySelectorAll("[name^=utm_]")) setAndFireInput(field, { value: campaign.get(field.name) ?? "" });
+});
+
 // Analytics tools treat "Instagram" and "instagram" as different sources, so point out the spelling of other links.
 document.addEventListener("input", ({ target }) => {
   if (!target.matches("[name^=utm_][list]")) return;
