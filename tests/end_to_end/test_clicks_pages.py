@@ -319,7 +319,8 @@ def test_selected_links_are_compared(chromium: Browser, system: System, has_scri
         rows = page.get_by_role("table", name="Clicks by link").get_by_role("link")
         expect(rows).to_have_text([f"/{second}", f"/{first}"])
         page.get_by_label("Find a link to add").fill(third)
-        page.keyboard.press("Enter")
+        if not has_scripts:
+            page.keyboard.press("Enter")
         page.get_by_role("button", name=f"+ /{third}").click()
         expect(rows).to_have_count(3)
         page.get_by_label(f"Remove /{first} from the comparison").click()
@@ -330,6 +331,47 @@ def test_selected_links_are_compared(chromium: Browser, system: System, has_scri
             graph = page.locator(".graph")
             graph.hover(position={"x": graph.evaluate("graph => graph.clientWidth") - 1, "y": 50})
             expect(page.locator(".reading")).to_contain_text(f"/{third}: 1")
+
+
+def test_the_search_of_a_comparison_keeps_the_focus(chromium: Browser, system: System) -> None:
+    codes = [create_link(system, tags=["finalists"]) for _ in range(2)]
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/clicks/compare?q=finalists")
+        field, suggestion = page.get_by_label("Find a link to add"), page.get_by_role("button", name=f"+ /{codes[0]}")
+        field.fill(codes[0])
+        suggestion.focus()  # before the suggestions are replaced
+        expect(page.locator("#suggestions button")).to_have_count(1)
+        expect(suggestion).to_be_focused()
+        field.fill("finalists")
+        field.press("Enter")
+        expect(page.locator("#suggestions button")).to_have_count(2)
+        expect(field).to_be_focused()
+        field.fill(codes[1])
+        page.wait_for_url(f"**q={codes[1]}")
+        page.get_by_role("button", name=f"+ /{codes[1]}").click()
+        page.wait_for_url(f"**code={codes[1]}")
+        page.go_back()
+        expect(field).to_have_value(codes[1])
+
+
+def test_a_double_click_on_a_suggestion_adds_one_link_to_a_comparison(chromium: Browser, system: System) -> None:
+    for _ in range(3):
+        create_link(system, tags=["contenders"])
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/clicks/compare?q=contenders")
+        suggestions = page.locator("#suggestions button")
+        suggestions.first.click()
+        page.wait_for_url("**code=*")
+        # The second click arrives on the next page, which has another suggestion in the same place.
+        suggestions.first.hover()
+        page.evaluate("addEventListener('submit', () => { window.isSubmitted = true })")
+        url = page.url
+        page.mouse.down(click_count=2)
+        page.mouse.up(click_count=2)
+        assert not page.evaluate("window.isSubmitted")
+        assert page.url == url
 
 
 def test_the_other_tags_are_loaded_if_one_fails(chromium: Browser, system: System) -> None:

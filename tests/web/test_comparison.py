@@ -179,6 +179,15 @@ async def test_a_refresh_sends_the_clicks_only_if_they_have_changed(
     assert figures(await browser.get(url, headers=REFRESH))["Clicks by people"] == "8"
 
 
+@pytest.mark.parametrize(("search", "suggested"), [("pets", ["eel"]), ("zebra", []), ("", [])])
+async def test_typing_a_search_loads_only_the_suggestions(
+    browser: httpx.AsyncClient, search: str, suggested: list[str]
+) -> None:
+    part = (await browser.get(f"{CAT_AND_DOG}&q={search}", headers=REFRESH)).text
+    assert re.findall(r'<button [^>]*value="(\w+)"', part) == suggested
+    assert "Clicks by people" not in part
+
+
 async def test_the_page_opens_while_the_clicks_cannot_be_read(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, monkeypatch: pytest.MonkeyPatch
 ) -> None:

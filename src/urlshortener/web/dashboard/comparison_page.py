@@ -42,7 +42,10 @@ class ComparisonPage:
         self._public_url = public_url
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Return the page, a CSV file if the parameter `csv` is set, or only the clicks for a page that is open."""
+        """Return the page, or a CSV file if the parameter `csv` is set.
+
+        For an update by htmx, return only the suggestions if `q` is set, and otherwise only the clicks.
+        """
         requested = list(dict.fromkeys(request.query_params.getlist("code")))
         if len(requested) > MAX_COMPARED_LINKS:
             raise InvalidParameter(TOO_MANY_LINKS, "code")
@@ -52,10 +55,13 @@ class ComparisonPage:
         view = replace(view, codes=[code for code in requested if code in links])
         if "csv" in request.query_params:
             return await self._download(principal, view)
+        search = ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request)).q
+        if is_partial(request) and "q" in request.query_params:
+            suggestions = await self._suggest(principal, search, view.codes)
+            return await render("comparison_suggestions.html", view=view, search=search, suggestions=suggestions)
         part = await self._render_clicks(request, view, links, has_missing_links=len(links) < len(requested))
         if is_partial(request):
             return refresh(request, part)
-        search = ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request)).q
         return await render(
             "comparison.html",
             clicks=part,

@@ -185,7 +185,8 @@ document.addEventListener("htmx:confirm", (event) => {
 
 // A double click on a control is one action, even if the first click has put something else under the pointer.
 // Its second `mousedown` is ignored too, because it would move the focus.
-let clickedControl;
+// The initial value makes this also apply if the first click was on the previous page.
+let clickedControl = document.head;
 for (const name of ["mousedown", "click"]) {
   document.addEventListener(name, (event) => {
     if (event.detail === 1) clickedControl = event.target.closest("a, button, summary");
