@@ -512,6 +512,19 @@ def test_a_search_highlights_its_words_and_can_be_removed(chromium: Browser, sys
         assert page.evaluate(highlighted) == []
 
 
+@pytest.mark.parametrize("tags", [["short"], ["a rather long tag", "another rather long tag", "w" * 64]])
+def test_a_phone_shows_tags_and_leaves_room_for_the_target(chromium: Browser, system: System, tags: list[str]) -> None:
+    code = create_link(system, "https://example.com/day", title="Open day", tags=tags)
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        row = page.locator(".links li", has_text=code)
+        row.scroll_into_view_if_needed()
+        for tag in tags:
+            expect(row.get_by_role("link", name=tag, exact=True)).to_be_in_viewport(ratio=1)
+        assert row.get_by_text("example.com/day").evaluate("(target) => target.scrollWidth <= target.clientWidth")
+        check_accessibility(page)
+
+
 def test_a_phone_shows_the_code_the_title_and_the_target_on_separate_lines(chromium: Browser, system: System) -> None:
     create_link(system, "https://example.com/day?utm_source=flyer", code="day", title="Open day", tags=["two lines"])
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
