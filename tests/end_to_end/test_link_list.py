@@ -441,6 +441,20 @@ def test_a_phone_shows_all_expiry_fields_for_the_selected_links(chromium: Browse
         expect(page.get_by_role("button", name="Remove the target after expiry")).to_be_in_viewport(ratio=1)
 
 
+def test_an_error_does_not_cover_the_actions_and_can_be_closed(chromium: Browser, system: System) -> None:
+    with new_page(chromium, has_errors=True, **LOOKS["narrow and dark"]) as page:
+        open_list(page, system, 2).first.get_by_role("checkbox").check()
+        page.get_by_text("Actions", exact=True).click()
+        page.route("**/ui/change*", lambda route: route.abort())
+        page.locator("#selected").get_by_role("button", name="Disable").click()
+        error = page.get_by_text("The service cannot be reached.")
+        error_box, actions_box = error.bounding_box(), page.locator("#selected").bounding_box()
+        assert error_box and actions_box
+        assert error_box["y"] + error_box["height"] <= actions_box["y"]
+        error.click()
+        expect(error).to_be_hidden()
+
+
 def test_a_double_click_does_not_reach_the_buttons_that_it_reveals(chromium: Browser, system: System) -> None:
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         open_list(page, system, 2).first.get_by_role("checkbox").check()

@@ -87,6 +87,7 @@ document.addEventListener("click", (event) => {
   if (url) navigator.share({ url }).catch(() => {}); // the user may cancel
   if (event.target.closest("[data-print]")) print();
   if (event.target.closest("[data-select-none]")) selectNone();
+  if (event.target.id === "complaint") complain("");
 });
 
 // The clicks of a period are loaded one row at a time, so only the browser can sort them.
