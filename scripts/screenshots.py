@@ -86,7 +86,7 @@ PAGES = {
     "tag": "/ui/tags/webinar",
     "compare": "/ui/clicks/compare?code=pricing&code=webinar-newsletter&code=webinar-linkedin",
     **{name: f"/ui/{name}" for name in ("clicks", "tags", "qr-codes", "import", "live")},
-    **{name: f"/ui/{name}" for name in ("people", "keys", "activity", "health", "account")},
+    **{name: f"/ui/{name}" for name in ("people", "keys", "activity", "branding", "health", "account")},
     "visitor-404": "/missing",
     "visitor-410": "/survey",
     "visitor-preview": "/pricing+",

@@ -51,6 +51,7 @@ PAGES = (
     "/activity",
     "/activity?name=admin",
     "/activity/undo?name=admin&since=2020-01-01",
+    "/branding",
     "/health",
     "/account",
     "/sign-in",

@@ -7,6 +7,7 @@ import httpx
 import pytest
 
 from tests.web.api import created
+from tests.web.pages import text_of
 from urlshortener.errors import ConfigError
 from urlshortener.settings import Settings
 from urlshortener.web.brand import Brand, contrast
@@ -56,6 +57,32 @@ async def test_pages_for_visitors_show_the_brand_and_load_no_other_files(
     assert page.text.count("src=") == 1
     assert "default-src 'none'; img-src data:; style-src 'sha256-" in page.headers["Content-Security-Policy"]
     assert len(page.content) < 4_000
+
+
+@pytest.mark.usefixtures("brand")
+async def test_admins_see_the_current_settings(browser: httpx.AsyncClient) -> None:
+    text = text_of(await browser.get("/ui/branding"))
+    assert "Name Müller & Co BRAND_NAME" in text
+    assert "#ffdd00 BRAND_COLOR" in text
+    assert "Not set" not in text
+
+
+async def test_admins_see_which_settings_are_missing(browser: httpx.AsyncClient) -> None:
+    assert text_of(await browser.get("/ui/branding?example=unknown")).count("Not set") == 3
+
+
+@pytest.mark.usefixtures("brand")
+@pytest.mark.parametrize(("example", "path"), [("404", "/nobody"), ("410", "/deleted")])
+async def test_an_example_is_the_page_that_visitors_get(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, example: str, path: str
+) -> None:
+    await created(shortener, code="deleted")
+    await shortener.delete("/api/v1/urls/deleted")
+    german = {**BROWSER, "Accept-Language": "de"}
+    shown = await browser.get(f"/ui/branding?example={example}", headers=german)
+    real = await shortener.get(path, headers=german)
+    assert shown.text == real.text
+    assert shown.headers["Content-Security-Policy"] == real.headers["Content-Security-Policy"]
 
 
 async def test_without_a_logo_no_images_are_allowed(shortener: httpx.AsyncClient) -> None:

@@ -206,6 +206,7 @@ REQUESTS = [
     ("POST", "/ui/keys", Role.ADMIN),
     ("GET", "/ui/people", Role.ADMIN),
     ("GET", "/ui/activity", Role.ADMIN),
+    ("GET", "/ui/branding", Role.ADMIN),
     ("GET", "/ui/health", Role.ADMIN),
     ("POST", "/ui/people", Role.ADMIN),
 ]

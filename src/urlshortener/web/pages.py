@@ -4,7 +4,7 @@ from base64 import b64encode
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from hashlib import sha256
-from typing import Any
+from typing import Any, cast
 from urllib.parse import urlsplit
 
 from starlette.responses import HTMLResponse, Response
@@ -56,6 +56,10 @@ def use_brand(brand: Brand) -> None:
     _TEMPLATES.globals["brand"] = brand
 
 
+def current_brand() -> Brand:
+    return cast(Brand, _TEMPLATES.globals["brand"])
+
+
 def load(language: str) -> None:
     """Load everything that the pages for visitors need. Pass this function to `preload`."""
     load_catalogue(language)
@@ -95,9 +99,11 @@ def dashboard_problem_page(status: int, detail: str, language: str) -> str:
     return _render("problem.html", language, title=title, text=text, status=status, home=HOME, advice=advice)
 
 
-def preview_page(code: str, target: str, language: str) -> str:
+def preview_page(continue_path: str, target: str, language: str) -> str:
+    """Return the page that shows where a link leads. Its button "Continue" opens `continue_path`."""
     title = Message("This short link leads to")
-    return _render("preview.html", language, title=title, code=code, target=target, host=urlsplit(target).hostname)
+    host = urlsplit(target).hostname
+    return _render("preview.html", language, title=title, path=continue_path, target=target, host=host)
 
 
 def api_documentation(

@@ -24,6 +24,7 @@ from urlshortener.web.dashboard import (
     ACCOUNT,
     ACTIVITY,
     ALL_CLICKS,
+    BRANDING,
     COMPARE,
     DOWNLOAD,
     HEALTH,
@@ -39,6 +40,7 @@ from urlshortener.web.dashboard import (
 )
 from urlshortener.web.dashboard.account import AccountPage
 from urlshortener.web.dashboard.activity import ActivityPage
+from urlshortener.web.dashboard.branding import show_branding
 from urlshortener.web.dashboard.changes import ChangePages
 from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.comparison_page import ComparisonPage
@@ -115,6 +117,7 @@ def dashboard_routes(
         sign_in.protect(UNDO, undo.show, role=Role.ADMIN),
         sign_in.protect(UNDO, undo.submit, "POST", Role.ADMIN),
         sign_in.protect(SKIP, undo.toggle_skipped, "POST", Role.ADMIN),
+        sign_in.protect(BRANDING, show_branding, role=Role.ADMIN),
         sign_in.protect(HEALTH, HealthPage(examine).show, role=Role.ADMIN),
         sign_in.protect(ACCOUNT, account.show),
         sign_in.protect(ACCOUNT, account.submit, "POST"),

@@ -30,7 +30,8 @@ INVITATION = "/ui/invitation"
 
 # Without spaces, control characters and backslashes.
 _OWN_PAGE = re.compile(
-    r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|health|qr-codes)|\?)[!-\[\]-~]{0,2000}"
+    r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|branding|health|qr-codes)|\?)"
+    r"[!-\[\]-~]{0,2000}"
 )
 _NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the API key.")
 

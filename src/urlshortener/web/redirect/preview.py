@@ -24,5 +24,5 @@ def add_preview_route(app: FastAPI, redirects: RedirectHandler) -> None:
         """
         link, target = await redirects.find_target(request.scope, code)
         await preload(pages.load, language_of(request))
-        html = pages.preview_page(link.code, target, language_of(request))
+        html = pages.preview_page(f"/{link.code}", target, language_of(request))
         return pages.page(html, headers={"Vary": "Accept-Language", "Cache-Control": "no-store"})
