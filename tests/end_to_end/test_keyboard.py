@@ -24,6 +24,19 @@ def test_the_first_link_skips_the_navigation(chromium: Browser, system: System, 
         expect(page.get_by_role("link", name="API documentation")).to_be_focused()
 
 
+def test_j_leads_from_the_last_link_to_the_next_page(chromium: Browser, system: System) -> None:
+    for _ in range(25):
+        create_link(system)
+    with new_page(chromium) as page:
+        last = open_list(page, system, 1).last.get_by_role("link").first
+        last.focus()
+        for _ in range(2):
+            page.keyboard.press("j")
+            expect(page.get_by_role("link", name="Older links")).to_be_focused()
+        page.keyboard.press("k")
+        expect(last).to_be_focused()
+
+
 def test_the_keyboard_is_enough(chromium: Browser, system: System) -> None:
     with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
         rows = open_list(page, system, 2)
