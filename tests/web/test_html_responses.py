@@ -67,6 +67,12 @@ async def test_the_documentation_page_lists_allowed_values(shortener: httpx.Asyn
         assert f"One of <code>{first}</code>, <code>{second}</code>" in html
 
 
+async def test_the_example_of_a_csv_body_creates_a_link(shortener: httpx.AsyncClient) -> None:
+    [example] = re.findall("text/csv</code>:</p><pre>(.*?)</pre>", (await shortener.get("/docs")).text, re.DOTALL)
+    response = await shortener.post("/api/v1/urls/bulk", content=example, headers={"Content-Type": "text/csv"})
+    assert [item["status"] for item in response.json()["items"]] == [201]
+
+
 async def test_every_example_request_in_the_documentation_passes_validation(shortener: httpx.AsyncClient) -> None:
     examples = []
     for section in (await shortener.get("/docs")).text.split("<h3>Responses</h3>"):

@@ -56,7 +56,9 @@ def _body(body: Mapping[str, Any] | None, schemas: Mapping[str, Any]) -> dict[st
     if body is None:
         return None
     schema = body["content"]["application/json"]["schema"]
-    return {"schema": _name(schema), "examples": [_pretty(_example(schema, schemas, is_request=True))]}
+    examples = {"application/json": _pretty(_example(schema, schemas, is_request=True))}
+    examples |= {name: content["example"] for name, content in body["content"].items() if "example" in content}
+    return {"schema": _name(schema), "examples": examples}
 
 
 def _response(status: str, response: Mapping[str, Any], schemas: Mapping[str, Any]) -> dict[str, Any]:
@@ -92,7 +94,7 @@ def _example(schema: Mapping[str, Any], schemas: Mapping[str, Any], *, is_reques
     """Return the example of a schema. If it has none, build one from the examples of its parts.
 
     A request example includes only the required fields and those with an example, because some fields are mutually
-    exclusive.
+    exclusive. Examples show a success, so they have no `problem`.
     """
     example_of = partial(_example, schemas=schemas, is_request=is_request)
     schema = schemas.get(_name(schema), schema)
@@ -108,7 +110,7 @@ def _example(schema: Mapping[str, Any], schemas: Mapping[str, Any], *, is_reques
         return {
             name: example_of(part)
             for name, part in schema["properties"].items()
-            if not is_request or "examples" in part or name in schema.get("required", [])
+            if name != "problem" and (not is_request or "examples" in part or name in schema.get("required", []))
         }
     return [example_of(schema["items"])] if "items" in schema else _EXAMPLES.get(_type(schema))
 

@@ -69,10 +69,10 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
         openapi_extra={"requestBody": CSV_BODY},
     )
     async def create_links(request: Request, body: BulkCreate) -> Response:
-        """Create up to 1,000 links in one transaction.
+        """Create up to 1,000 links, from JSON or CSV.
 
-        The response has a separate result for each link. After a 503 response, repeat the whole request: links with an
-        idempotency_key are not created twice.
+        Valid links are created even if others are not. The status is then still 200, so check the status of each item.
+        After a 503 response, repeat the whole request: links with an idempotency_key are not created twice.
         """
         short_origin = public_url.of(request.scope)
         new = [item for item in body.items if isinstance(item, NewLink)]
@@ -118,7 +118,7 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
 
     @router.put("/{code}", responses=problems(400, 401, 404, 413, 415, 422, 503))
     async def replace_link(request: Request, code: str, body: LinkReplace) -> ShortLink:
-        """Change the target of a link."""
+        """Change the target of a link, and keep its other fields."""
         return await update(request, code, Change(target=body.url))
 
     @router.patch("/{code}", responses=problems(400, 401, 404, 413, 415, 422, 503))

@@ -143,7 +143,7 @@ def _new_link_or_error(value: object) -> NewLink | InvalidRequest:
 
 
 class BulkCreate(RequestBody):
-    """Links to create in one transaction. The response has a result for each link."""
+    """Links to create. The response has a result for each link."""
 
     max_bytes = MAX_BULK_BYTES
     media_types = ("application/json", "text/csv")
@@ -288,7 +288,7 @@ class ShortLinkPage:
 class BulkItemResult:
     """The result for one link: status 201 and the link, or another status and the problem."""
 
-    status: int
+    status: Annotated[int, Field(examples=[201])]
     link: ShortLink = OMITTED
     problem: Problem = OMITTED
 
