@@ -453,6 +453,10 @@ def test_an_error_does_not_cover_the_actions_and_can_be_closed(chromium: Browser
         assert error_box["y"] + error_box["height"] <= actions_box["y"]
         error.click()
         expect(error).to_be_hidden()
+        page.locator("#selected").get_by_role("button", name="Disable").click()
+        expect(error).to_be_visible()
+        page.keyboard.press("Escape")
+        expect(error).to_be_hidden()
 
 
 def test_a_double_click_does_not_reach_the_buttons_that_it_reveals(chromium: Browser, system: System) -> None:

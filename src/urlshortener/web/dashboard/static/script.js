@@ -90,6 +90,8 @@ document.addEventListener("click", (event) => {
   if (event.target.id === "complaint") complain("");
 });
 
+document.addEventListener("keydown", ({ key }) => { if (key === "Escape") complain(""); });
+
 // The clicks of a period are loaded one row at a time, so only the browser can sort them.
 function sortTags() {
   const body = document.querySelector("[data-sorted] tbody");
