@@ -10,7 +10,6 @@ import dataclasses
 import difflib
 import os
 import re
-from base64 import b64encode
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -22,6 +21,7 @@ from zoneinfo import ZoneInfo
 
 import ada_url
 
+from urlshortener.branding import brand
 from urlshortener.clock import find_zone
 from urlshortener.errors import ConfigError
 from urlshortener.principal import Role
@@ -204,13 +204,13 @@ def _header_name_or_empty(text: str) -> str:
 
 
 def _brand_name(text: str) -> str:
-    if len(text) > 60 or not text.isprintable():
-        raise ValueError("a text of at most 60 printable characters")
+    if not brand.is_name(text):
+        raise ValueError(f"a text of at most {brand.MAX_NAME_LENGTH} printable characters")
     return text.strip()
 
 
 def _color(text: str) -> str:
-    if text and not re.fullmatch(r"#[0-9A-Fa-f]{6}", text):
+    if text and not brand.is_color(text):
         raise ValueError("a color with six hexadecimal digits, such as #0a7d5a")
     return text.lower()
 
@@ -224,19 +224,13 @@ def _logo(text: str) -> str:
             content = file.read(_MAX_LOGO_BYTES + 1)
     except OSError as error:
         raise ValueError(f"a readable file ({type(error).__name__})") from None
-    found = next((media_type for start, media_type in _LOGO_TYPES.items() if re.match(start, content, re.DOTALL)), None)
-    if found is None or len(content) > _MAX_LOGO_BYTES:
+    url = brand.logo_url(content)
+    if url is None or len(content) > _MAX_LOGO_BYTES:
         raise ValueError(f"an SVG, PNG, JPEG or WebP image of at most {_MAX_LOGO_BYTES // 1024} KiB")
-    return f"data:{found};base64,{b64encode(content).decode()}"
+    return url
 
 
 _MAX_LOGO_BYTES = 16 * 1024  # every page contains the logo
-_LOGO_TYPES = {
-    rb"\x89PNG\r\n": "image/png",
-    rb"\xff\xd8\xff": "image/jpeg",
-    rb"RIFF....WEBP": "image/webp",
-    rb"(\xef\xbb\xbf)?\s*<(\?xml |!--|!DOCTYPE svg|svg)": "image/svg+xml",
-}
 
 
 def _group_roles(text: str) -> Mapping[str, Role]:
@@ -280,7 +274,7 @@ class Settings:
     auth_header: str = _setting("", "Header in which a trusted proxy sends the e-mail address of a person who has signed in there. This person is then signed in to the pages too. The proxy must remove this header from clients' requests. If empty, no header is used.", "Remote-User", _header_name_or_empty)
     auth_groups_header: str = _setting("", "Header in which the same proxy sends the groups of the person, separated by commas. The proxy must remove this header from clients' requests too.", "Remote-Groups", _header_name_or_empty)
     auth_group_roles: Mapping[str, Role] = _setting("", "Roles of groups in AUTH_GROUPS_HEADER: viewer, editor or admin. They apply to people who were not invited.", "staff=editor,ops=admin", _group_roles)
-    brand_name: str = _setting("", "Your name on the pages that visitors of short links see, for example if a link has expired.", "Example Ltd", _brand_name)
+    brand_name: str = _setting("", "Your name on the pages that visitors of short links see, for example if a link has expired. Values that an admin saves on the page \"Branding\" override all three BRAND_ settings.", "Example Ltd", _brand_name)
     brand_logo: str = _setting("", "File with your logo for these pages: SVG, PNG, JPEG or WebP, at most 16 KiB.", "/etc/urlshortener/logo.svg", _logo)
     brand_color: str = _setting("", "Color of links and buttons on these pages. It is made darker or lighter where it would be hard to read.", "#0a7d5a", _color)
     data_dir: Path = _setting("", "Directory for local data. If empty, a checkout uses its own directory `data`. An installed program uses `/var/lib/urlshortener` if it runs as root or may write there. Otherwise, it uses `urlshortener` in XDG_DATA_HOME, by default `~/.local/share`.", "/srv/urlshortener", Path)

@@ -414,17 +414,6 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
                 assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{page.url} is too wide"
 
 
-def test_admins_see_the_pages_for_visitors_and_return(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        open_menu(page, "Administration").get_by_role("link", name="Branding").click()
-        with page.expect_popup() as opened:
-            page.get_by_role("link", name="Link preview").click()
-        expect(opened.value.get_by_role("heading", level=1)).to_have_text("This short link leads to")
-        opened.value.get_by_role("link", name="Continue").click()
-        expect(opened.value.get_by_role("heading", level=1)).to_have_text("Branding")
-
-
 def test_admins_see_that_everything_works(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)

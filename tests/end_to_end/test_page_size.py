@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 import httpx
 import pytest
-from playwright.sync_api import Browser, Page, Response, expect
+from playwright.sync_api import Browser, FilePayload, Page, Response, expect
 
 from tests.analytics.geo_database import write_geo_database
 from tests.end_to_end.browser import pages_of, sign_in
@@ -142,6 +142,13 @@ def import_40_links(page: Page, system: System) -> str:
     return page.url
 
 
+def save_largest_logo(page: Page, system: System) -> None:
+    content = b"\x89PNG\r\n" + random.Random(0).randbytes(8 * 1024 - 6)
+    logo: FilePayload = {"name": "logo.png", "mimeType": "image/png", "buffer": content}
+    url = pages_of(system)
+    assert "saved" in page.request.post(f"{url}/ui/branding", multipart={"logo": logo}, headers={"Origin": url}).url
+
+
 def bytes_of_first_visit(page: Page, url: str) -> int:
     """Open the page from another site, because it is then compressed least."""
     page.goto(f"data:text/html,<a href='{url}'>Open</a>")
@@ -172,6 +179,7 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         expect(page.locator("#numbers tbody tr")).to_have_count((last - first).days + 1)
         for dimension in ("source", "country", "city", "browser"):
             expect(page.locator(f".breakdowns a[href*={dimension}]")).to_have_count(20)
+        save_largest_logo(page, system)
         imported = import_40_links(page, system)
         page.get_by_role("button", name="日本語").click()  # its texts need the most bytes
         expect(page.locator("html")).to_have_attribute("lang", "ja")
@@ -181,6 +189,7 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         follow_links(system, codes)  # for the page "Live"
         urls += [system.shortener + path for path in ("/docs", "/link-0+", "/unknown")]
         sizes = {url: bytes_of_first_visit(page, url) for url in urls}
+    print(sorted((v, k[20:70]) for k, v in sizes.items())[-12:])  # TMP
     assert max(sizes.values()) <= MAX_BYTES, sizes
     assert all(size > 15_000 for url, size in sizes.items() if "/ui" in url), "the scripts must be included"
 

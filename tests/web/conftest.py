@@ -5,7 +5,7 @@ import functools
 import shutil
 import time
 import warnings
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -35,6 +35,8 @@ from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.analytics.tag_sums import TagSums
+from urlshortener.branding.brand import Brand
+from urlshortener.branding.store import BrandStore
 from urlshortener.database import sqlite
 from urlshortener.database.base import Database
 from urlshortener.database.sqlite import SqliteDatabase
@@ -54,6 +56,7 @@ from urlshortener.web.auth import ApiKeyAuth
 from urlshortener.web.dashboard import clicks
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.routes import dashboard_routes
+from urlshortener.web.pages import use_brand
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.trusted_proxies import TrustedProxies
 
@@ -318,6 +321,15 @@ def people(sessions: Sessions, clock: Clock) -> People:
 
 
 @pytest.fixture
+def brands(sessions: Sessions) -> Iterator[BrandStore]:
+    """The brand of all pages. Tests may change its default."""
+    store = BrandStore(sessions._database, Brand())
+    use_brand(lambda: store.current)
+    yield store
+    use_brand(Brand)
+
+
+@pytest.fixture
 def calendar(clock: Clock) -> Calendar:
     """The calendar of the pages. Tests may change its time zone and retention."""
     return Calendar(clock, RETENTION)
@@ -336,6 +348,7 @@ async def visitor(
     archive: DayArchive,
     sessions: Sessions,
     people: People,
+    brands: BrandStore,
     clock: Clock,
     calendar: Calendar,
     readiness: Readiness,
@@ -368,6 +381,7 @@ async def visitor(
         sessions=sessions,
         api_keys=ApiKeys(sessions._database, clock),
         account_history=AccountHistory(sessions._database),
+        brands=brands,
         auth=ApiKeyAuth(API_KEY),
         public_url=origin,
         examine=examine,

@@ -1,6 +1,7 @@
 """The name, logo and color of the operator on the pages that visitors see."""
 
-from collections.abc import Iterator
+import asyncio
+import re
 from pathlib import Path
 
 import httpx
@@ -8,10 +9,10 @@ import pytest
 
 from tests.web.api import created
 from tests.web.pages import text_of
-from urlshortener.errors import ConfigError
+from urlshortener.branding.brand import Brand, contrast, logo_url
+from urlshortener.branding.store import BrandStore
+from urlshortener.errors import ConfigError, StoreUnavailable
 from urlshortener.settings import Settings
-from urlshortener.web.brand import Brand, contrast
-from urlshortener.web.pages import use_brand
 
 SVG = b'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 1 1"><path d="M0 0h1v1z"/></svg>'
 BROWSER = {"Accept": "text/html"}
@@ -25,13 +26,11 @@ def logo(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def brand(logo: Path) -> Iterator[Brand]:
+async def brand(logo: Path, brands: BrandStore) -> Brand:
     """A brand from settings, on all pages."""
     settings = Settings.read({"BRAND_NAME": "Müller & Co", "BRAND_LOGO": str(logo), "BRAND_COLOR": "#FFDD00"})
-    brand = Brand(settings.brand_name, settings.brand_logo, settings.brand_color)
-    use_brand(brand)
-    yield brand
-    use_brand(Brand())
+    brands.default = Brand(settings.brand_name, settings.brand_logo, settings.brand_color)
+    return await brands.reload()
 
 
 @pytest.mark.parametrize(
@@ -59,16 +58,82 @@ async def test_pages_for_visitors_show_the_brand_and_load_no_other_files(
     assert len(page.content) < 4_000
 
 
-@pytest.mark.usefixtures("brand")
-async def test_admins_see_the_current_settings(browser: httpx.AsyncClient) -> None:
-    text = text_of(await browser.get("/ui/branding"))
-    assert "Name Müller & Co BRAND_NAME" in text
-    assert "#ffdd00 BRAND_COLOR" in text
-    assert "Not set" not in text
+async def save(browser: httpx.AsyncClient, file: bytes = b"", **fields: str) -> httpx.Response:
+    return await browser.post("/ui/branding", data=fields, files={"logo": ("logo", file)}, follow_redirects=True)
 
 
-async def test_admins_see_which_settings_are_missing(browser: httpx.AsyncClient) -> None:
-    assert text_of(await browser.get("/ui/branding?example=unknown")).count("Not set") == 3
+async def test_visitors_see_what_an_admin_has_saved(browser: httpx.AsyncClient, shortener: httpx.AsyncClient) -> None:
+    assert "Saved." in text_of(await save(browser, SVG, name="Müller\u3000& Co", color="#0a5d3a"))
+    page = (await shortener.get("/nobody", headers=BROWSER)).text
+    assert f'<header><img src="{logo_url(SVG)}" alt="">Müller &amp; Co</header>' in page
+    assert "--accent: #0a5d3a" in page
+
+
+async def test_the_logo_stays_until_it_is_removed(browser: httpx.AsyncClient, brands: BrandStore) -> None:
+    await save(browser, SVG)
+    await save(browser, name="Acme")
+    assert brands.current == Brand("Acme", logo_url(SVG) or "")
+    await save(browser, name="Acme", remove_logo="on")
+    assert brands.current == Brand("Acme")
+
+
+@pytest.mark.parametrize("typed", ["#00AA55", "00aa55", " #0a5 "])
+async def test_a_color_may_be_typed_in_any_usual_form(
+    browser: httpx.AsyncClient, brands: BrandStore, typed: str
+) -> None:
+    await save(browser, color=typed)
+    assert brands.current.color == "#00aa55"
+
+
+@pytest.mark.parametrize(
+    ("file", "name", "color", "invalid"),
+    [
+        (b"", "x" * 61, "#0a5d3a", "name"),
+        (b"", "a\0b", "#0a5d3a", "name"),
+        (b"", "Acme", "red;}body{", "color"),
+        (b"<html>", "Acme", "#0a5d3a", "logo"),
+        (SVG + b" " * 8 * 1024, "Acme", "#0a5d3a", "logo"),
+    ],
+    ids=["long name", "control character", "CSS", "not an image", "large image"],
+)
+async def test_an_invalid_form_is_shown_again_and_saves_nothing(
+    browser: httpx.AsyncClient, brands: BrandStore, file: bytes, name: str, color: str, invalid: str
+) -> None:
+    page = await save(browser, file, name=name, color=color)
+    assert re.findall(r'name="(\w+)"[^>]* aria-invalid', page.text) == [invalid]
+    assert f'value="{name}"' in page.text
+    assert f'value="{color}"' in page.text
+    assert await brands.reload() == Brand()
+
+
+async def test_a_very_large_upload_is_refused_in_the_form(browser: httpx.AsyncClient) -> None:
+    assert "at most 8 KiB" in text_of(await save(browser, SVG + b" " * 5_000_000))
+
+
+async def test_admins_can_return_to_the_settings(browser: httpx.AsyncClient, brands: BrandStore, brand: Brand) -> None:
+    button = "Use the environment variables instead"
+    assert button not in text_of(await browser.get("/ui/branding"))
+    assert button in text_of(await save(browser, name="Acme"))
+    assert brands.current == Brand("Acme", brand.logo)
+    await browser.post("/ui/branding/default")
+    assert brands.current == brand
+
+
+async def test_the_brand_remains_during_a_database_outage(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, brands: BrandStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await save(browser, name="Acme")
+    has_failed = asyncio.Event()
+
+    async def fail(work: object) -> None:
+        has_failed.set()
+        raise StoreUnavailable("The database is down.")
+
+    monkeypatch.setattr(brands._database, "read", fail)
+    reloading = asyncio.create_task(brands.reload_regularly())
+    await has_failed.wait()
+    assert "<header>Acme</header>" in (await shortener.get("/nobody", headers=BROWSER)).text
+    assert reloading.cancel(), "the task must survive the outage"
 
 
 @pytest.mark.usefixtures("brand")
@@ -82,7 +147,9 @@ async def test_an_example_is_the_page_that_visitors_get(
     shown = await browser.get(f"/ui/branding?example={example}", headers=german)
     real = await shortener.get(path, headers=german)
     assert shown.text == real.text
-    assert shown.headers["Content-Security-Policy"] == real.headers["Content-Security-Policy"]
+    policy = real.headers["Content-Security-Policy"]
+    assert "frame-ancestors 'none'" in policy
+    assert shown.headers["Content-Security-Policy"] == policy.replace("ancestors 'none'", "ancestors 'self'")
 
 
 async def test_without_a_logo_no_images_are_allowed(shortener: httpx.AsyncClient) -> None:

@@ -207,6 +207,8 @@ REQUESTS = [
     ("GET", "/ui/people", Role.ADMIN),
     ("GET", "/ui/activity", Role.ADMIN),
     ("GET", "/ui/branding", Role.ADMIN),
+    ("POST", "/ui/branding", Role.ADMIN),
+    ("POST", "/ui/branding/default", Role.ADMIN),
     ("GET", "/ui/health", Role.ADMIN),
     ("POST", "/ui/people", Role.ADMIN),
 ]

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from urlshortener.analytics.access_record import RetryDetection
 from urlshortener.analytics.repository import AnalyticsRepository
 from urlshortener.bootstrap import folder_checks
+from urlshortener.branding.brand import Brand
 from urlshortener.clock import utc_now
 from urlshortener.errors import ConfigError
 from urlshortener.events.dead_letters import DeadLetters, SpoolDeadLetters
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from urlshortener.analytics.redis import connection as redis_connection
     from urlshortener.analytics.redis.diagnostics import RedisHost, SentinelHost
     from urlshortener.analytics.tag_sums import TagSums
+    from urlshortener.branding.store import BrandStore
     from urlshortener.database.base import Database
     from urlshortener.database.postgresql_connect import Servers
     from urlshortener.database.postgresql_diagnostics import DatabaseHost
@@ -131,6 +133,13 @@ def open_account_history(database: "Database") -> "AccountHistory":
     from urlshortener.accounts.history import AccountHistory  # noqa: PLC0415
 
     return AccountHistory(database)
+
+
+def open_brands(settings: Settings, database: "Database") -> "BrandStore":
+    """Return the brand in this database. The settings contain its default."""
+    from urlshortener.branding.store import BrandStore  # noqa: PLC0415
+
+    return BrandStore(database, Brand(settings.brand_name, settings.brand_logo, settings.brand_color))
 
 
 def open_delayed_clicks(database: "Database") -> "DelayedClicks":

@@ -22,7 +22,6 @@ from urlshortener.telemetry import Sampler
 from urlshortener.web.api.analytics import analytics_router
 from urlshortener.web.app import analytics_app, shortener_app
 from urlshortener.web.auth import ApiKeyAuth
-from urlshortener.web.brand import Brand
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.routes import dashboard_routes
 from urlshortener.web.health import ops_app
@@ -68,7 +67,7 @@ def open_listeners(
 
     A process that serves the dashboard needs `examine`.
     """
-    use_brand(Brand(settings.brand_name, settings.brand_logo, settings.brand_color))
+    use_brand(lambda: stores.brands.current)
     ports = _Ports(settings, readiness, inherited)
     pages = _dashboard(stores, services, settings, examine)
     limits = RequestLimits(TrustedProxies(settings.trusted_proxies))
@@ -108,6 +107,7 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
         sessions=stores.sessions,
         api_keys=stores.api_keys,
         account_history=stores.account_history,
+        brands=stores.brands,
         auth=auth,
         public_url=public_url,
         examine=functools.partial(examine, stores.analytics),

@@ -30,6 +30,7 @@ from urlshortener.analytics.tag_sums import TagSums
 from urlshortener.backoff import Backoff
 from urlshortener.bootstrap import backends
 from urlshortener.bootstrap.move import warn_about_unused_links
+from urlshortener.branding.store import BrandStore
 from urlshortener.clock import utc_now
 from urlshortener.errors import Unavailable
 from urlshortener.events.event_source import EventSource
@@ -61,6 +62,7 @@ class Stores:
     sessions: Sessions
     api_keys: ApiKeys
     account_history: AccountHistory
+    brands: BrandStore
     spool: Spool | None  # None if the process serves no redirects
     analytics: AnalyticsRepository | None  # None if the process counts no accesses
     day_archive: DayArchive
@@ -79,6 +81,7 @@ def open_stores(command: str, settings: Settings) -> Stores:
         sessions=backends.open_sessions(settings, database),
         api_keys=backends.open_api_keys(database),
         account_history=backends.open_account_history(database),
+        brands=backends.open_brands(settings, database),
         spool=None if command == "analytics" else backends.open_spool(settings),
         analytics=None if command == "shortener" else backends.open_analytics(settings),
         day_archive=backends.open_day_archive(database),
@@ -103,6 +106,7 @@ class Services:
             "api keys": stores.api_keys.last_uses.save_regularly,
             "revoked keys": stores.api_keys.forget_revoked_regularly,
             "sessions": stores.sessions.last_uses.save_regularly,
+            "brand": stores.brands.reload_regularly,
         }
         self.resolver = _resolver(stores, settings)
         blocked_domains = BlockedDomains(settings.blocked_domains)

@@ -229,6 +229,17 @@ renamed_tags = Table(
     PrimaryKeyConstraint("space", "old_name", name="renamed_tags_pkey"),
 )
 
+# What an admin has saved on the page "Branding". Empty values are not set. Only the row of the first space is used.
+brands = Table(
+    "brands",
+    metadata,
+    Column("space", Bytewise, nullable=False),
+    Column("name", Text(), nullable=False),
+    Column("logo", Text(), nullable=False),  # a data: URL
+    Column("color", Text(), nullable=False),
+    PrimaryKeyConstraint("space", name="brands_pkey"),
+)
+
 # The history of links. A change of a link increments its version, so the version identifies the change.
 link_changes = Table(
     "link_changes",

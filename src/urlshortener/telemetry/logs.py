@@ -37,6 +37,7 @@ EVENTS: Mapping[str, str] = {
     "forwarded_header_ignored": "A client that is not in TRUSTED_PROXIES sent a forwarded header. Logged once.",
     "unexpected_error": "A request failed because of a bug. The line has the traceback.",
     "export_aborted": "The database became unavailable while links were exported. The file is incomplete.",
+    "brand_changed": "An admin has changed the name, logo or color on the pages for visitors.",
     # links
     "database_unavailable": "A database server cannot be used. The line has the reason.",
     "database_refused": "The database rejected a statement. 42P01 means that the schema has not been migrated.",

@@ -1,22 +1,22 @@
 """HTML pages for errors, previews and the API documentation. They contain no scripts and load no other files."""
 
 from base64 import b64encode
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
 from hashlib import sha256
-from typing import Any, cast
+from typing import Any
 from urllib.parse import urlsplit
 
 from starlette.responses import HTMLResponse, Response
 
+from urlshortener.branding.brand import Brand
 from urlshortener.messages import Message
-from urlshortener.web.brand import Brand
 from urlshortener.web.dashboard import HOME
 from urlshortener.web.negotiation import preferences
 from urlshortener.web.translation import ENGLISH, load_catalogue, load_templates, use_language
 
 _TEMPLATES = load_templates(__package__)
-_TEMPLATES.globals["brand"] = Brand()
+_TEMPLATES.globals["current_brand"] = Brand
 
 _HEADERS = {
     "X-Content-Type-Options": "nosniff",
@@ -51,13 +51,9 @@ _HTML_TYPES = frozenset(("text/html", "application/xhtml+xml"))
 _JSON_TYPES = frozenset(("application/json", "application/problem+json", "application/*", "*/*"))
 
 
-def use_brand(brand: Brand) -> None:
-    """Show this brand on all pages of this process."""
-    _TEMPLATES.globals["brand"] = brand
-
-
-def current_brand() -> Brand:
-    return cast(Brand, _TEMPLATES.globals["brand"])
+def use_brand(current_brand: Callable[[], Brand]) -> None:
+    """Show the brand that this function returns on all pages of this process."""
+    _TEMPLATES.globals["current_brand"] = current_brand
 
 
 def load(language: str) -> None:
@@ -74,13 +70,20 @@ def page(html: str, status: int = 200, headers: Mapping[str, str] | None = None)
     return HTMLResponse(html, status, {**_HEADERS, "Content-Security-Policy": policy, **(headers or {})})
 
 
+def example_page(html: str) -> Response:
+    """Like `page`, but the dashboard may show it in a frame, and add a logo that has not been saved yet."""
+    style = html.partition("</style>")[0].partition("<style>")[2]
+    policy = _policy(style, has_logo=True, ancestors="self")
+    return page(html, headers={"Cache-Control": "no-store", "Content-Security-Policy": policy})
+
+
 @lru_cache(16)
-def _policy(style: str, has_logo: bool) -> str:
+def _policy(style: str, has_logo: bool, ancestors: str = "none") -> str:
     digest = b64encode(sha256(style.encode()).digest()).decode()
     images = "img-src data:; " if has_logo else ""
     return (
         f"default-src 'none'; {images}style-src 'sha256-{digest}'; base-uri 'none'; form-action 'none'; "
-        "frame-ancestors 'none'"
+        f"frame-ancestors '{ancestors}'"
     )
 
 

@@ -51,7 +51,7 @@ _HEADERS = {
     "Cache-Control": "no-store",
     "Content-Security-Policy": (
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
-        "form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+        "frame-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
     ),
     "Referrer-Policy": "same-origin",  # with no-referrer, browsers would send `Origin: null` with forms
     "X-Content-Type-Options": "nosniff",
@@ -62,6 +62,7 @@ _STEP_SECONDS = 0.00025
 
 _TYPES = {
     "script.js": "text/javascript",
+    "branding.js": "text/javascript",
     "style.css": "text/css",
     "icon.svg": "image/svg+xml",
     "values.svg": "image/svg+xml",
@@ -78,6 +79,8 @@ def _read_static_file(name: str) -> bytes:
     content = (folder / name).read_bytes()
     if name == "script.js":  # includes htmx, because one file transfers fewer bytes than two
         return b'"use strict";' + (folder / "htmx.min.js").read_bytes() + bytes(jsmin(content))
+    if name.endswith(".js"):
+        return bytes(jsmin(content))
     return re.sub(_OMITTED[name], b"", content) if name in _OMITTED else content
 
 

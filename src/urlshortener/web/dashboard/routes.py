@@ -15,6 +15,7 @@ from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.service import AnalyticsService
+from urlshortener.branding.store import BrandStore
 from urlshortener.findings import Finding
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Role
@@ -40,7 +41,7 @@ from urlshortener.web.dashboard import (
 )
 from urlshortener.web.dashboard.account import AccountPage
 from urlshortener.web.dashboard.activity import ActivityPage
-from urlshortener.web.dashboard.branding import show_branding
+from urlshortener.web.dashboard.branding import BrandingPage
 from urlshortener.web.dashboard.changes import ChangePages
 from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.comparison_page import ComparisonPage
@@ -71,6 +72,7 @@ def dashboard_routes(
     sessions: Sessions,
     api_keys: ApiKeys,
     account_history: AccountHistory,
+    brands: BrandStore,
     auth: ApiKeyAuth,
     public_url: PublicUrl,
     examine: Callable[[], Awaitable[Sequence[Finding]]],
@@ -92,6 +94,7 @@ def dashboard_routes(
     credentials = CredentialFinder(people, api_keys, account_history, now)
     activity = ActivityPage(links, credentials, account_history, public_url, now)
     undo = UndoPage(links, credentials, public_url, now)
+    branding = BrandingPage(brands)
     routes = [
         language_route(sign_in),
         *sign_in.routes(),
@@ -117,7 +120,9 @@ def dashboard_routes(
         sign_in.protect(UNDO, undo.show, role=Role.ADMIN),
         sign_in.protect(UNDO, undo.submit, "POST", Role.ADMIN),
         sign_in.protect(SKIP, undo.toggle_skipped, "POST", Role.ADMIN),
-        sign_in.protect(BRANDING, show_branding, role=Role.ADMIN),
+        sign_in.protect(BRANDING, branding.show, role=Role.ADMIN),
+        sign_in.protect(BRANDING, branding.submit, "POST", Role.ADMIN),
+        sign_in.protect(f"{BRANDING}/default", branding.restore_default, "POST", Role.ADMIN),
         sign_in.protect(HEALTH, HealthPage(examine).show, role=Role.ADMIN),
         sign_in.protect(ACCOUNT, account.show),
         sign_in.protect(ACCOUNT, account.submit, "POST"),

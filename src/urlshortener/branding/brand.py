@@ -1,13 +1,20 @@
-"""The name, logo and color of the operator, which visitors see on the pages for short links."""
+"""A brand, the rules for its values, and the contrast of its color."""
 
+import re
+from base64 import b64encode
 from dataclasses import dataclass
 
-from markupsafe import Markup
-
-_DEFAULT_COLOR = "#2457d6"
-# The worst-case backgrounds for contrast in the light and dark color schemes of templates/page.html.
+MAX_NAME_LENGTH = 60
+DEFAULT_COLOR = "#2457d6"
+# The worst-case backgrounds for contrast in the light and dark color schemes of web/templates/page.html.
 _LIGHT, _DARK = "#f6f7f9", "#1d2128"
 _MIN_CONTRAST = 4.5  # WCAG 2.2, level AA
+_LOGO_TYPES = {
+    rb"\x89PNG\r\n": "image/png",
+    rb"\xff\xd8\xff": "image/jpeg",
+    rb"RIFF....WEBP": "image/webp",
+    rb"(\xef\xbb\xbf)?\s*<(\?xml |!--|!DOCTYPE svg|svg)": "image/svg+xml",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,16 +26,28 @@ class Brand:
     color: str = ""
 
     @property
-    def logo_url(self) -> Markup:
-        return Markup(self.logo)  # noqa: S704 - settings.py has created it, and it contains only Base64
-
-    @property
     def color_on_light(self) -> str:
-        return readable(self.color or _DEFAULT_COLOR, _LIGHT)
+        return readable(self.color or DEFAULT_COLOR, _LIGHT)
 
     @property
     def color_on_dark(self) -> str:
-        return readable(self.color or _DEFAULT_COLOR, _DARK)
+        return readable(self.color or DEFAULT_COLOR, _DARK)
+
+
+def is_name(text: str) -> bool:
+    """Return whether the text is allowed as a name. It may be empty."""
+    return len(text) <= MAX_NAME_LENGTH and text.isprintable()
+
+
+def is_color(text: str) -> bool:
+    """Return whether the text is a color in the form `#rrggbb`."""
+    return bool(re.fullmatch("#[0-9A-Fa-f]{6}", text))
+
+
+def logo_url(content: bytes) -> str | None:
+    """Return an image as a `data:` URL, or None if it does not begin like an SVG, PNG, JPEG or WebP file."""
+    found = next((media_type for start, media_type in _LOGO_TYPES.items() if re.match(start, content, re.DOTALL)), None)
+    return found and f"data:{found};base64,{b64encode(content).decode()}"
 
 
 def readable(color: str, background: str) -> str:

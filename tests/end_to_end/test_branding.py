@@ -1,0 +1,90 @@
+"""The page "Branding" in a real browser."""
+
+import io
+import re
+from collections.abc import Iterator
+
+import httpx
+import pytest
+import segno
+from playwright.sync_api import Browser, FilePayload, Page, expect
+
+from tests.end_to_end.browser import new_page, open_menu, pages_of, sign_in
+from tests.end_to_end.systems import System
+from urlshortener.branding.store import RELOAD_SECONDS
+
+
+def large_image(kind: str) -> FilePayload:
+    """Return a PNG or SVG file that is too large for a logo. A QR code compresses badly, like a photo."""
+    content = io.BytesIO()
+    segno.make("".join(map(str, range(2_000))), error="L").save(content, kind, scale=20)
+    assert content.tell() > 8 * 1024
+    media_type = "image/png" if kind == "png" else "image/svg+xml"
+    return {"name": f"logo.{kind}", "mimeType": media_type, "buffer": content.getvalue()}
+
+
+@pytest.fixture
+def page(chromium: Browser, system: System) -> Iterator[Page]:
+    """The page "Branding". Afterwards, the default is restored."""
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        open_menu(page, "Administration").get_by_role("link", name="Branding").click()
+        expect(page.frame_locator("iframe").get_by_role("heading")).to_have_text("Link no longer available")
+        yield page
+        page.request.post(f"{pages_of(system)}/ui/branding/default", headers={"Origin": pages_of(system)})
+
+
+def visitor_page(system: System) -> str:
+    return httpx.get(f"{system.shortener}/unknown", headers={"Accept": "text/html"}, timeout=10).text
+
+
+def test_the_example_shows_values_before_they_are_saved(page: Page, system: System) -> None:
+    example = page.frame_locator("iframe")
+    page.get_by_label("Name of your organisation").fill("Unsaved Ltd")
+    expect(example.get_by_role("banner")).to_have_text("Unsaved Ltd")
+    page.get_by_label("Choose from a palette").fill("#0a5d3a")
+    expect(page.get_by_label("Colour")).to_have_value("#0a5d3a")
+    expect(example.locator(".card")).to_have_css("border-top-color", "rgb(10, 93, 58)")
+    page.get_by_label("Colour").fill("ffffff")
+    expect(page.get_by_label("Choose from a palette")).to_have_value("#ffffff")
+    expect(example.locator(".card")).to_have_css("border-top-color", "rgb(102, 102, 102)")  # darkened
+    assert "Unsaved" not in visitor_page(system)
+
+
+@pytest.mark.parametrize("kind", ["png", "svg"])
+def test_a_large_logo_is_shrunk_and_can_be_removed(page: Page, kind: str) -> None:
+    logo = page.frame_locator("iframe").locator("header img")
+    page.get_by_label("Logo").set_input_files(large_image(kind))
+    expect(logo).to_have_js_property("naturalHeight", 96)
+    page.get_by_role("button", name="Save").click()
+    expect(page.get_by_text("Saved.")).to_be_visible()
+    expect(logo).to_have_attribute("src", re.compile("^data:image/webp"))
+    page.get_by_label("Remove the current logo").check()
+    expect(logo).to_have_count(0)
+    page.get_by_label("Remove the current logo").uncheck()
+    expect(logo).to_have_js_property("naturalHeight", 96)
+
+
+def test_a_damaged_image_is_refused(page: Page) -> None:
+    damaged: FilePayload = {"name": "logo.png", "mimeType": "image/png", "buffer": b"\x89PNG\r\n\x1a\n"}
+    page.get_by_label("Logo").set_input_files(damaged)
+    expect(page.get_by_role("alert")).to_have_text("Choose an SVG, PNG, JPEG or WebP image.")
+    expect(page.get_by_label("Logo")).to_have_value("")
+
+
+def test_visitors_see_the_saved_name_without_a_restart(page: Page, system: System) -> None:
+    page.get_by_label("Name of your organisation").fill("Example Ltd")
+    page.get_by_role("button", name="Save").click()
+    for _ in range(10 * (RELOAD_SECONDS + 10)):
+        if "Example Ltd" in visitor_page(system):
+            return
+        page.wait_for_timeout(100)
+    pytest.fail("shortener-service did not load the brand")
+
+
+def test_admins_see_the_pages_for_visitors_and_return(page: Page) -> None:
+    with page.expect_popup() as opened:
+        page.get_by_role("link", name="Link preview").click()
+    expect(opened.value.get_by_role("heading", level=1)).to_have_text("This short link leads to")
+    opened.value.get_by_role("link", name="Continue").click()
+    expect(opened.value.get_by_role("heading", level=1)).to_have_text("Branding")
