@@ -11,6 +11,7 @@
     │   ├── Unauthorized              the API key is missing or wrong
     │   ├── Forbidden                 the role does not allow the request
     │   ├── CodeTaken                 another link has this code
+    │   │   └── LinkExists                that link also has the same target
     │   ├── KeyReused                 the Idempotency-Key was already used with a different body
     │   ├── NotFound                  there is no such link, or it was deleted
     │   └── Gone                      the link has expired, or was disabled or deleted
@@ -105,6 +106,10 @@ class CodeTaken(InvalidRequest):
             Message("The code %(code)s is already in use, or belongs to a deleted link.", code=taken), "code"
         )
         self.taken = taken
+
+
+class LinkExists(CodeTaken):
+    """A link in the same space has this code and the same target. Its other values may differ."""
 
 
 class LinkChanged(InvalidRequest):

@@ -154,6 +154,37 @@ async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient
     assert "/dog was deleted, but is still reserved" in text
 
 
+async def test_an_extended_table_creates_only_its_new_links(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url,code,title\nEXAMPLE.com/a,Ant,New title\nexample.com/b,bee,")
+    assert "Create 1 link 1 link already exists with the same target." in text_of(page)
+    assert "without a code" not in text_of(page)
+    for _ in range(2):  # submitting it again gives the same result
+        result = await browser.get((await send(browser, _Form(page.text).fields)).headers["Location"])
+        assert "1 link created 1 link was skipped" in text_of(result)
+        assert codes_in(result) == ["bee"]
+    assert (await links.service.get(ADMIN, "ant")).title is None
+
+
+async def test_a_table_with_only_existing_links_has_nothing_to_create(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url,code\nexample.com/a,ant")
+    assert "No new links" in text_of(page) and "<button data-create" not in page.text
+    assert "Rows without a code always create a new link." in text_of(await check(browser, TABLE))
+    await browser.post("/ui/links/ant", data={"delete": "yes"})
+    assert "/ant was deleted" in text_of(await check(browser, TABLE))
+
+
+async def test_skipped_rows_are_not_among_the_rows_to_correct(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url,code\nexample.com/a,ant\nexample.com/b,bee\nno address,cat")
+    assert "Create only the 1 link without errors" in text_of(page)
+    rest = await send(browser, _Form(page.text).fields, valid="yes")
+    assert ("code", "ant") not in _Form(rest.text).fields
+    address = (await send(browser, corrected(rest, "no address", "example.com/c"))).headers["Location"]
+    assert "2 links created 1 link was skipped" in text_of(await browser.get(address))
+
+
 @pytest.mark.parametrize("url", ["no address", ""])
 async def test_a_corrected_url_keeps_the_utm_parameters_of_its_row(browser: httpx.AsyncClient, url: str) -> None:
     page = await check(browser, f"url,utm_source\n{url},mail")
@@ -340,8 +371,16 @@ async def test_a_long_table_is_created_in_parts_and_stops_at_an_error(browser: h
     assert "2,100 links created" in result
     assert "only the first 1,000 QR codes" in result
     assert await urls_in(browser, address) == LONG_URLS
-    for known_as in (address, address.rsplit("-", 2)[0] + "-1000-0"):  # the second is from before the last part
+    for known_as in (address, address.partition("-")[0] + "-1000-0"):  # the second is from before the last part
         assert "https://example.com/2099,Store 2099" in (await browser.get(f"{known_as}?csv")).text
+
+
+async def test_a_long_table_can_be_imported_twice(browser: httpx.AsyncClient) -> None:
+    table = "url,code\n" + "".join(f"example.com/{number},link-{number}\n" for number in range(1_001))
+    for result in ("1,001 links created", "0 links created 1,001 links were skipped"):
+        progress = await send(browser, _Form((await check(browser, table)).text).fields)
+        address = (await send(browser, _Form(progress.text).fields)).headers["Location"]
+        assert result in text_of(await browser.get(address))
 
 
 async def test_the_result_of_a_long_table_loads_only_the_links_that_it_shows(

@@ -56,6 +56,7 @@ def test_every_error_has_a_status(kind: type[errors.UrlShortenerError]) -> None:
     expected = {
         "Unauthorized": 401,
         "CodeTaken": 409,
+        "LinkExists": 409,
         "NotFound": 404,
         "NotStarted": 404,
         "Gone": 410,

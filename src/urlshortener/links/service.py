@@ -15,6 +15,7 @@ from urlshortener.errors import (
     InvalidBody,
     InvalidCode,
     InvalidRequest,
+    LinkExists,
     NotFound,
 )
 from urlshortener.link_key import fold_case, is_link_key
@@ -132,8 +133,9 @@ class LinkService:
     ) -> Sequence[InvalidRequest | None]:
         """Return for each new link the error that would prevent its creation, or None. Nothing is created.
 
-        If a code is used for several of the links, all of them have an error. Idempotency keys are ignored. Another
-        request may still take a code before the links are created.
+        The error is LinkExists if a link has the same code and target. If a code is used for several of the new links,
+        all of them have an error. Idempotency keys are ignored. Another request may still take a code before the links
+        are created.
         """
         principal.require(Role.EDITOR)
         now = self._now()
@@ -467,6 +469,8 @@ def _conflict(draft: Draft, taken: Mapping[str, Link], counts: Mapping[str, int]
     if not draft.code_was_chosen:
         return None
     if link := taken.get(draft.code):  # its code may differ in case
+        if (link.space, link.target, link.is_deleted) == (draft.space, draft.target, False):
+            return LinkExists(link.code)
         return CodeTaken(link.code if link.space == draft.space else draft.code)
     if counts[fold_case(draft.code)] > 1:
         return InvalidCode(Message("The code %(code)s is used for several links here.", code=draft.code))

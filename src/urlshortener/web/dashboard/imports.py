@@ -11,7 +11,16 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.errors import CodeTaken, Gone, InvalidRequest, KeyReused, NotFound, TooManyRequests, Unavailable
+from urlshortener.errors import (
+    CodeTaken,
+    Gone,
+    InvalidRequest,
+    KeyReused,
+    LinkExists,
+    NotFound,
+    TooManyRequests,
+    Unavailable,
+)
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
@@ -41,7 +50,7 @@ _MAX_BYTES = _MAX_TABLE_BYTES + 768 * 1024  # the form that the page sends back 
 _TOO_LARGE = Message("The table is larger than 4 MiB. %(advice)s", advice=ADVICE)
 _SHOWN_ROWS = 100
 _RETRY_SECONDS = 5
-_ID = re.compile("([0-9a-f]{16})(?:-([0-9]{1,6})-([0-9]{1,6}))?")
+_ID = re.compile("([0-9a-f]{16})(?:-([0-9]{1,6})-([0-9]{1,6})(?:-([0-9]{1,6}))?)?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +60,7 @@ class _Import:
     id: str = dataclasses.field(default_factory=lambda: secrets.token_hex(8))
     done: int = 0  # the number of rows in earlier parts
     failed: int = 0  # how many of them had errors; they have been moved to the end of the table
+    skipped: int = 0  # how many of them had a link that already existed
 
     @classmethod
     def parse(cls, text: str) -> "_Import":
@@ -58,10 +68,10 @@ class _Import:
         match = _ID.fullmatch(text)
         if match is None:
             raise NotFound(Message("There is no such table."))
-        return cls(match[1], int(match[2] or 0), int(match[3] or 0))
+        return cls(match[1], *(int(number or 0) for number in match.groups()[1:]))
 
     def __str__(self) -> str:
-        return f"{self.id}-{self.done}-{self.failed}" if self.done else self.id
+        return f"{self.id}-{self.done}-{self.failed}-{self.skipped}" if self.done or self.skipped else self.id
 
     def pending_rows(self, table: LinkTable) -> range:
         """Return the positions of the rows that have not been submitted yet."""
@@ -83,6 +93,8 @@ class ImportPages:
 
     A long table is handled in parts. The browser submits one after the other, and stops at a part with errors. If the
     user has chosen to create only the valid links, rows with errors are collected instead, and shown at the end.
+
+    A row is skipped if a link has its code and its target, so that a table can be extended and imported again.
 
     Each row has an idempotency key, so that submitting the table again does not create a link twice. The links of a
     table are also found by these keys.
@@ -129,7 +141,7 @@ class ImportPages:
         """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""
         state = _Import.parse(request.path_params["id"])
         total = await self._links.count_created(principal, state.table_prefix)
-        if not total:
+        if not total and not state.skipped:
             raise NotFound(Message("These links were created more than 30 days ago, or have been deleted."))
         origin = self._public_url.of(request.scope)
         if "csv" in request.query_params:
@@ -148,6 +160,7 @@ class ImportPages:
             links=links,
             titles_and_urls=_titles_and_urls(links, origin) if total <= _SHOWN_ROWS else "",
             total=total,
+            skipped=state.skipped,
             can_copy_all=can_copy_all,
             origin=origin,
             address=request.url.path,
@@ -191,20 +204,21 @@ class ImportPages:
         pending = state.pending_rows(table)
         part, later = pending[:PART_ROWS], pending[PART_ROWS:]
         errors = await self._create_part(request, principal, table.only(part), state, only_valid=only_valid)
-        if errors and not only_valid:
+        problems = _problems(errors)
+        if problems and not only_valid:
             return await _table_page(table, state, errors)
         failed = [*range(len(pending), len(table.rows))]
-        failed += sorted(position for position, error in errors.items() if not isinstance(error, KeyReused | Gone))
-        done = state.done + len(part)
+        failed += sorted(position for position, error in problems.items() if not isinstance(error, KeyReused | Gone))
+        done, skipped = state.done + len(part), state.skipped + len(errors) - len(problems)
         if any(any(table.rows[position]) for position in later):
             rest = await asyncio.to_thread(table.only, [*later, *failed])
-            return await _progress_page(rest, _Import(state.id, done, len(failed)), only_valid=only_valid)
+            return await _progress_page(rest, _Import(state.id, done, len(failed), skipped), only_valid=only_valid)
         if not failed:
-            return redirect(f"{IMPORT}/{state}")
+            return redirect(f"{IMPORT}/{dataclasses.replace(state, skipped=skipped)}")
         rest = await asyncio.to_thread(table.only, failed)
         # Keep the id, so that the result also lists the links that were created so far.
         has_links = await self._links.find_created(principal, state.table_prefix, 1)
-        state = _Import(state.id, done) if has_links else _Import()
+        state = _Import(state.id, done, skipped=skipped) if has_links else _Import(skipped=skipped)
         return await _table_page(rest, state, await self._check(request, principal, rest))
 
     async def _create_part(
@@ -212,20 +226,23 @@ class ImportPages:
     ) -> dict[int, InvalidRequest]:
         """Create the links of one part, and return its errors.
 
-        If a row has an error, nothing is created, unless `only_valid` is set.
+        If a row has an error other than LinkExists, nothing is created, unless `only_valid` is set.
         """
         is_repeated = bool(await self._links.find_created(principal, state.key_prefix, 1))
         errors = {} if is_repeated else await self._check(request, principal, table)
-        if not errors or only_valid:
-            errors |= await self._create_rows(request, principal, table, state.key_prefix, errors)
-        return errors
+        if _problems(errors) and not only_valid:
+            return errors
+        refused = await self._create_rows(request, principal, table, state.key_prefix, errors)
+        taken = [position for position, error in refused.items() if isinstance(error, CodeTaken)]
+        checked = await self._check(request, principal, table) if taken else {}  # only this finds LinkExists
+        return errors | refused | {position: checked[position] for position in taken if position in checked}
 
     async def _check(self, request: Request, principal: Principal, table: LinkTable) -> dict[int, InvalidRequest]:
         """Return the errors of the rows in the first part, by their position."""
         new, errors = await _read_rows(request, table)
         found = await self._links.check_many(principal, list(new.values()), self._public_url.own_hosts(request.scope))
         errors |= {position: error for position, error in zip(new, found, strict=True) if error is not None}
-        taken = {position: error.taken for position, error in errors.items() if isinstance(error, CodeTaken)}
+        taken = {position: error.taken for position, error in _problems(errors).items() if isinstance(error, CodeTaken)}
         links = await self._links.get_many(principal, list(taken.values()))
         return errors | {position: taken_code_error(links[code]) for position, code in taken.items() if code in links}
 
@@ -253,6 +270,11 @@ async def _read_rows(request: Request, table: LinkTable) -> tuple[dict[int, NewL
     rows = await asyncio.to_thread(lambda: table.first_part().links(reader_zone(request)))
     links = {position: row for position, row in rows.items() if isinstance(row, NewLink)}
     return links, {position: row for position, row in rows.items() if isinstance(row, InvalidRequest)}
+
+
+def _problems(errors: Mapping[int, InvalidRequest]) -> dict[int, InvalidRequest]:
+    """Return the errors that the user must correct. Rows with the other errors are skipped."""
+    return {position: error for position, error in errors.items() if not isinstance(error, LinkExists)}
 
 
 def _titles_and_urls(links: Sequence[Link], origin: str) -> str:
@@ -286,13 +308,14 @@ async def _table_page(
     table: LinkTable, state: _Import, errors: Mapping[int, InvalidRequest], problem: str = ""
 ) -> Response:
     """Show the first part of a table."""
-    messages = {position: _messages(error, table.columns) for position, error in sorted(errors.items())}
+    messages = {position: _messages(error, table.columns) for position, error in sorted(_problems(errors).items())}
     return await render(
         "import_table.html",
         table=table.first_part(),
         rest=await asyncio.to_thread(table.pack, PART_ROWS) if len(table.rows) > PART_ROWS else "",
         state=state,
         errors=messages,
+        existing={position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)},
         count=await asyncio.to_thread(sum, map(any, table.rows)),
         shown=_SHOWN_ROWS,
         labels=COLUMNS,
