@@ -39,6 +39,13 @@ async def test_each_item_gets_its_own_result_in_order(shortener: httpx.AsyncClie
     assert (await shortener.get("/dog")).status_code == 307
 
 
+@pytest.mark.parametrize(("items", "failed"), [([{"url": URL}], 0), ([{"url": "?"}, {"url": URL}, "no object"], 2)])
+async def test_the_response_counts_the_failed_items(
+    shortener: httpx.AsyncClient, items: list[object], failed: int
+) -> None:
+    assert (await shortener.post("/api/v1/urls/bulk", json={"items": items})).json()["failed"] == failed
+
+
 @pytest.mark.parametrize(
     ("item", "status", "field"),
     [

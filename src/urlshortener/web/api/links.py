@@ -71,7 +71,7 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
     async def create_links(request: Request, body: BulkCreate) -> Response:
         """Create up to 1,000 links, from JSON or CSV.
 
-        Valid links are created even if others are not. The status is then still 200, so check the status of each item.
+        Valid links are created even if others are not. The status is then still 200, so check the field `failed`.
         After a 503 response, repeat the whole request: links with an idempotency_key are not created twice.
         """
         short_origin = public_url.of(request.scope)
@@ -79,7 +79,8 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
         request.app.state.limits.count_new_links(request.scope, request.state.principal, len(new))
         created = iter(await links.create_many(request.state.principal, new, public_url.own_hosts(request.scope)))
         outcomes = [next(created) if isinstance(item, NewLink) else item for item in body.items]
-        return _json({"items": [_bulk_item(outcome, short_origin) for outcome in outcomes]})
+        failed = sum(isinstance(outcome, InvalidRequest) for outcome in outcomes)
+        return _json({"failed": failed, "items": [_bulk_item(outcome, short_origin) for outcome in outcomes]})
 
     @router.get("", response_model=ShortLinkPage, responses=problems(400, 401, 422, 503))
     async def list_links(

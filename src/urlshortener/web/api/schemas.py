@@ -297,4 +297,5 @@ class BulkItemResult:
 class BulkResult:
     """The results, in the order of the request."""
 
+    failed: Annotated[int, Field(description="The number of items with a problem.", examples=[0])]
     items: list[BulkItemResult]
