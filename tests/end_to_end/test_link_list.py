@@ -388,12 +388,14 @@ def test_only_actions_that_change_the_selected_links_are_offered(chromium: Brows
         disable, enable = (page.get_by_role("button", name=name, exact=True) for name in ("Disable", "Enable"))
         rows.first.get_by_role("link").first.press("d")  # only selects the link
         expect(enable).to_be_hidden()
+        expect(page.locator("#press-again")).to_be_visible()
         page.keyboard.press("d")
         page.get_by_role("link", name="Select again").click()
         expect(enable).to_be_visible()
         expect(disable).to_be_hidden()
         rows.nth(1).get_by_role("checkbox").check()
         expect(disable).to_be_visible()
+        expect(page.locator("#press-again")).to_be_hidden()
 
 
 @pytest.mark.parametrize("look", LOOKS)

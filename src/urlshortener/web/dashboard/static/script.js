@@ -120,6 +120,7 @@ function selectPage(isSelected) {
 function showSelection() {
   const box = document.getElementById("select-all");
   if (!box) return;
+  document.getElementById("press-again").hidden = true;
   box.checked = !document.querySelector(".links [type=checkbox]:not(:checked)");
   box.indeterminate = !box.checked && Boolean(document.querySelector(".links :checked"));
 }
@@ -909,13 +910,20 @@ function showShortcuts() {
 const isUsable = (control) =>
   control.matches(".back > a, .link-header a") || (control.closest("#selected") ?? control).checkVisibility();
 
+function askToPressAgain(key) {
+  const hint = document.querySelector(`#selected:has([aria-keyshortcuts=${key}]) #press-again`);
+  if (hint) hint.hidden = false;
+  announce(hint?.textContent ?? "");
+  return true;
+}
+
 function press(key) {
   const selector = `[aria-keyshortcuts="${CSS.escape(key)}"]`;
   const link = document.activeElement.closest(".links li");
   // Without a selection, these keys select the link that has the focus. A change needs a second key press.
   if (link && ["t", "d", "r", "Delete"].includes(key) && !document.querySelector(".links :checked")) {
     link.querySelector("[type=checkbox]")?.click();
-    if (key !== "t") return true;
+    if (key !== "t") return askToPressAgain(key);
   }
   const control = link?.querySelector(selector)
     ?? [...document.querySelectorAll(selector)].find((each) => !each.closest(".links") && isUsable(each));
