@@ -21,6 +21,21 @@ def open_clicks(page: Page, system: System, path: str, clicks: int) -> None:
         page.reload()
 
 
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_phones_show_minor_figures_and_tools_on_request(chromium: Browser, system: System, has_scripts: bool) -> None:
+    code = create_link(system)
+    with new_page(chromium, java_script_enabled=has_scripts, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        click(system, code)
+        open_clicks(page, system, f"/ui/links/{code}", 1)
+        folded = [page.get_by_text(text) for text in ("Bots (not included)", "Data table", "Compare links")]
+        for each in folded:
+            expect(each).to_be_hidden()
+        page.get_by_text("Details", exact=True).click()
+        for each in folded:
+            expect(each).to_be_visible()
+
+
 def test_numbers_move_without_disturbing_the_reader(chromium: Browser, system: System) -> None:
     code = create_link(system)
     with new_page(chromium) as page:
