@@ -31,7 +31,8 @@ def page(chromium: Browser, system: System) -> Iterator[Page]:
         open_menu(page, "Administration").get_by_role("link", name="Branding").click()
         expect(page.frame_locator("iframe").get_by_role("heading")).to_have_text("Link no longer available")
         yield page
-        page.request.post(f"{pages_of(system)}/ui/branding/default", headers={"Origin": pages_of(system)})
+        url = pages_of(system)
+        page.request.post(f"{url}/ui/branding/default", form={"confirmed": "yes"}, headers={"Origin": url})
 
 
 def visitor_page(system: System) -> str:
@@ -47,22 +48,22 @@ def test_the_example_shows_values_before_they_are_saved(page: Page, system: Syst
     expect(example.locator(".card")).to_have_css("border-top-color", "rgb(10, 93, 58)")
     page.get_by_label("Colour").fill("ffffff")
     expect(page.get_by_label("Choose from a palette")).to_have_value("#ffffff")
-    expect(example.locator(".card")).to_have_css("border-top-color", "rgb(102, 102, 102)")  # darkened
+    expect(example.locator(".card")).to_have_css("border-top-color", "rgb(255, 255, 255)")
+    expect(example.locator(".card svg")).to_have_css("stroke", "rgb(102, 102, 102)")  # darkened
     assert "Unsaved" not in visitor_page(system)
 
 
 @pytest.mark.parametrize("kind", ["png", "svg"])
 def test_a_large_logo_is_shrunk_and_can_be_removed(page: Page, kind: str) -> None:
     logo = page.frame_locator("iframe").locator("header img")
-    page.get_by_label("Logo").set_input_files(large_image(kind))
-    expect(logo).to_have_js_property("naturalHeight", 96)
-    page.get_by_role("button", name="Save").click()
+    page.get_by_label("Logo", exact=True).set_input_files(large_image(kind))
+    page.get_by_role("button", name="Save").click()  # must wait for the smaller file
     expect(page.get_by_text("Saved.")).to_be_visible()
     expect(logo).to_have_attribute("src", re.compile("^data:image/webp"))
     page.get_by_label("Remove the current logo").check()
     expect(logo).to_have_count(0)
     page.get_by_label("Remove the current logo").uncheck()
-    expect(logo).to_have_js_property("naturalHeight", 96)
+    expect(logo).to_have_js_property("height", 48)
 
 
 def test_a_damaged_image_is_refused(page: Page) -> None:
@@ -70,6 +71,24 @@ def test_a_damaged_image_is_refused(page: Page) -> None:
     page.get_by_label("Logo").set_input_files(damaged)
     expect(page.get_by_role("alert")).to_have_text("Choose an SVG, PNG, JPEG or WebP image.")
     expect(page.get_by_label("Logo")).to_have_value("")
+    page.get_by_label("Logo").set_input_files(large_image("png"))
+    expect(page.frame_locator("iframe").locator("header img")).to_have_js_property("height", 48)
+    expect(page.get_by_role("alert")).to_be_hidden()
+
+
+def test_a_small_logo_can_be_saved_without_the_example(chromium: Browser, system: System) -> None:
+    logo: FilePayload = {"name": "logo.svg", "mimeType": "image/svg+xml", "buffer": b"<svg/>"}
+    with new_page(chromium, has_errors=True) as page:
+        sign_in(page, system)
+        page.route("**/*example=410", lambda route: route.abort())
+        page.goto(f"{pages_of(system)}/ui/branding")
+        page.get_by_label("Logo").set_input_files(logo)
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_label("New logo")).to_be_visible()
+        page.get_by_role("button", name="Remove the branding").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("Remove the saved branding?")
+        page.get_by_role("button", name="Remove the branding").click()
+        expect(page.get_by_label("Logo", exact=True)).to_be_visible()
 
 
 def test_visitors_see_the_saved_name_without_a_restart(page: Page, system: System) -> None:

@@ -146,7 +146,10 @@ def save_largest_logo(page: Page, system: System) -> None:
     content = b"\x89PNG\r\n" + random.Random(0).randbytes(8 * 1024 - 6)
     logo: FilePayload = {"name": "logo.png", "mimeType": "image/png", "buffer": content}
     url = pages_of(system)
-    assert "saved" in page.request.post(f"{url}/ui/branding", multipart={"logo": logo}, headers={"Origin": url}).url
+    saved = page.request.post(
+        f"{url}/ui/branding", multipart={"name": "", "logo": logo, "color": ""}, headers={"Origin": url}
+    )
+    assert "saved" in saved.url
 
 
 def bytes_of_first_visit(page: Page, url: str) -> int:
@@ -189,7 +192,6 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         follow_links(system, codes)  # for the page "Live"
         urls += [system.shortener + path for path in ("/docs", "/link-0+", "/unknown")]
         sizes = {url: bytes_of_first_visit(page, url) for url in urls}
-    print(sorted((v, k[20:70]) for k, v in sizes.items())[-12:])  # TMP
     assert max(sizes.values()) <= MAX_BYTES, sizes
     assert all(size > 15_000 for url, size in sizes.items() if "/ui" in url), "the scripts must be included"
 

@@ -59,7 +59,8 @@ async def test_pages_for_visitors_show_the_brand_and_load_no_other_files(
 
 
 async def save(browser: httpx.AsyncClient, file: bytes = b"", **fields: str) -> httpx.Response:
-    return await browser.post("/ui/branding", data=fields, files={"logo": ("logo", file)}, follow_redirects=True)
+    form = {"name": "", "color": "", **fields}
+    return await browser.post("/ui/branding", data=form, files={"logo": ("logo", file)}, follow_redirects=True)
 
 
 async def test_visitors_see_what_an_admin_has_saved(browser: httpx.AsyncClient, shortener: httpx.AsyncClient) -> None:
@@ -106,6 +107,18 @@ async def test_an_invalid_form_is_shown_again_and_saves_nothing(
     assert await brands.reload() == Brand()
 
 
+async def test_the_form_asks_for_the_logo_again_after_another_error(browser: httpx.AsyncClient) -> None:
+    assert "Choose it again." in text_of(await save(browser, SVG, color="red"))
+    assert "Choose it again." not in text_of(await save(browser, color="red"))
+
+
+async def test_an_incomplete_form_changes_nothing(browser: httpx.AsyncClient, brands: BrandStore) -> None:
+    name = "\N{WOMAN}\N{ZERO WIDTH JOINER}\N{PERSONAL COMPUTER} Ltd"
+    await save(browser, name=name)
+    assert (await browser.post("/ui/branding", files={"other": (None, "")})).status_code == 422
+    assert await brands.reload() == Brand(name)
+
+
 async def test_a_very_large_upload_is_refused_in_the_form(browser: httpx.AsyncClient) -> None:
     assert "at most 8 KiB" in text_of(await save(browser, SVG + b" " * 5_000_000))
 
@@ -115,7 +128,9 @@ async def test_admins_can_return_to_the_settings(browser: httpx.AsyncClient, bra
     assert button not in text_of(await browser.get("/ui/branding"))
     assert button in text_of(await save(browser, name="Acme"))
     assert brands.current == Brand("Acme", brand.logo)
-    await browser.post("/ui/branding/default")
+    assert "cannot be undone" in text_of(await browser.post("/ui/branding/default"))
+    assert brands.current.name == "Acme"
+    await browser.post("/ui/branding/default", data={"confirmed": "yes"})
     assert brands.current == brand
 
 

@@ -136,7 +136,7 @@ def open_account_history(database: "Database") -> "AccountHistory":
 
 
 def open_brands(settings: Settings, database: "Database") -> "BrandStore":
-    """Return the brand in this database. The settings contain its default."""
+    """Return the store for the brand in this database. The settings contain the default brand."""
     from urlshortener.branding.store import BrandStore  # noqa: PLC0415
 
     return BrandStore(database, Brand(settings.brand_name, settings.brand_logo, settings.brand_color))

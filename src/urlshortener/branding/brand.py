@@ -26,17 +26,22 @@ class Brand:
     color: str = ""
 
     @property
+    def exact_color(self) -> str:
+        return self.color or DEFAULT_COLOR
+
+    @property
     def color_on_light(self) -> str:
-        return readable(self.color or DEFAULT_COLOR, _LIGHT)
+        return readable(self.exact_color, _LIGHT)
 
     @property
     def color_on_dark(self) -> str:
-        return readable(self.color or DEFAULT_COLOR, _DARK)
+        return readable(self.exact_color, _DARK)
 
 
 def is_name(text: str) -> bool:
     """Return whether the text is allowed as a name. It may be empty."""
-    return len(text) <= MAX_NAME_LENGTH and text.isprintable()
+    without_joiners = re.sub("[\u200c\u200d]", "", text)  # Persian words and some emoji need them
+    return len(text) <= MAX_NAME_LENGTH and without_joiners.isprintable()
 
 
 def is_color(text: str) -> bool:

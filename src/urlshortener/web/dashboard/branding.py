@@ -13,9 +13,9 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web import pages
 from urlshortener.web.dashboard import BRANDING
-from urlshortener.web.dashboard.forms import read_parts
+from urlshortener.web.dashboard.forms import read_form, read_parts
 from urlshortener.web.dashboard.link_form import error_messages
-from urlshortener.web.dashboard.render import redirect, render
+from urlshortener.web.dashboard.render import ask_to_confirm, redirect, render
 from urlshortener.web.problems import BodyTooLarge
 from urlshortener.web.translation import language_of
 
@@ -44,23 +44,44 @@ class BrandingPage:
         return await self._form(brand, {}, is_saved="saved" in request.query_params)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Save the brand, or restore the default. Without a new file, the logo stays the same."""
-        saved, texts = await self._brands.reload(), {}
+        """Save the brand. Without a new file, the logo stays the same."""
+        saved = await self._brands.reload()
         try:
             fields = dict(await read_parts(request, _MAX_FILE_BYTES))
-            file = fields.pop("logo", b"")
-            texts = {name: content.decode(errors="replace").strip() for name, content in fields.items()}
-            logo = _read_logo(file) if file else "" if "remove_logo" in texts else saved.logo
-            brand = Brand(_read_name(texts.get("name", "")), logo, _read_color(texts.get("color", "")))
         except BodyTooLarge:
-            return await self._form(saved, texts, _logo_too_large())
+            return await self._form(saved, {}, _logo_too_large())
+        file = fields.pop("logo", b"")
+        texts = {name: content.decode(errors="replace").strip() for name, content in fields.items()}
+        if "name" not in texts or "color" not in texts:
+            raise InvalidBody(Message("The form is not complete."))
+        kept_logo = "" if "remove_logo" in texts else saved.logo
+        try:
+            logo = _read_logo(file) if file else kept_logo
+            brand = Brand(_read_name(texts["name"]), logo, _read_color(texts["color"]))
         except InvalidBody as error:
-            return await self._form(saved, texts, error)
+            return await self._form(saved, texts, error, has_lost_file=bool(file) and error.field != "logo")
         await self._brands.save(principal, brand)
         return redirect(f"{BRANDING}?saved=1")
 
+    async def restore_default(self, request: Request, principal: Principal) -> Response:
+        """After a confirmation, discard the saved brand. The brand from the settings then applies."""
+        if "confirmed" not in await read_form(request):
+            question = Message("Remove the saved branding?")
+            consequence = Message("The saved name, logo and colour will be deleted. This cannot be undone.")
+            return await ask_to_confirm(
+                request.url.path, {}, question, consequence, Message("Remove the branding"), cancel_url=BRANDING
+            )
+        await self._brands.save(principal, self._brands.default)
+        return redirect(f"{BRANDING}?saved=1")
+
     async def _form(
-        self, brand: Brand, typed: Mapping[str, str], error: InvalidBody | None = None, *, is_saved: bool = False
+        self,
+        brand: Brand,
+        typed: Mapping[str, str],
+        error: InvalidBody | None = None,
+        *,
+        is_saved: bool = False,
+        has_lost_file: bool = False,
     ) -> Response:
         return await render(
             "branding.html",
@@ -68,18 +89,15 @@ class BrandingPage:
             brand=brand,
             errors=error_messages(error, ("name", "logo", "color")),
             is_saved=is_saved,
-            replaces_settings=self._brands.default not in (Brand(), brand),
+            has_lost_file=has_lost_file,
+            is_default=brand == self._brands.default,
+            has_settings=self._brands.default != Brand(),
             default_color=DEFAULT_COLOR,
             max_name_length=MAX_NAME_LENGTH,
             max_logo_bytes=_MAX_LOGO_BYTES,
             max_file_bytes=_MAX_FILE_BYTES,
             reload_seconds=RELOAD_SECONDS,
         )
-
-    async def restore_default(self, request: Request, principal: Principal) -> Response:
-        """Use the brand from the settings again."""
-        await self._brands.save(principal, self._brands.default)
-        return redirect(f"{BRANDING}?saved=1")
 
 
 def _example(name: str, language: str) -> Response:

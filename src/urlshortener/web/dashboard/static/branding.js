@@ -3,13 +3,21 @@ const MAX_WIDTH = 384; // twice the size in page.html, for screens with a high r
 const MAX_HEIGHT = 96;
 
 const fields = () => document.getElementById("brand").elements;
-const example = () => document.querySelector("iframe").contentDocument;
+const complain = (text) => { document.getElementById("complaint").textContent = text; };
+
+// Returns the document of the example when it has loaded, or null after an error.
+async function loadedExample() {
+  const frame = document.querySelector("iframe");
+  const isLoading = frame.contentDocument?.URL === "about:blank" || frame.contentDocument?.readyState === "loading";
+  if (isLoading) await new Promise((resolve) => frame.addEventListener("load", resolve, { once: true }));
+  return frame.contentDocument?.querySelector(".card") ? frame.contentDocument : null;
+}
 
 // The image belongs to the example, because the policy of this page forbids `data:` URLs.
-async function loadImage(file) {
+async function loadImage(example, file) {
   const reader = new FileReader();
   await new Promise((resolve) => { reader.onloadend = resolve; reader.readAsDataURL(file); });
-  const image = Object.assign(example().createElement("img"), { src: reader.result, alt: "" });
+  const image = Object.assign(example.createElement("img"), { src: reader.result, alt: "" });
   await image.decode();
   return image;
 }
@@ -22,53 +30,70 @@ async function shrink(image, maxBytes, scale = Math.min(1, MAX_WIDTH / image.wid
   return blob.size <= maxBytes ? blob : shrink(image, maxBytes, scale * 0.8);
 }
 
-const images = new WeakMap(); // by file
+const chosenLogos = new WeakMap(); // by file
+const savedLogos = new WeakMap(); // by example
 
+// Without an example, the file is left for the service to check.
 async function prepareLogo(field) {
   const [chosen] = field.files;
-  const { maxLogoBytes, unreadable } = field.dataset;
-  try {
-    const content = chosen.size > maxLogoBytes ? await shrink(await loadImage(chosen), maxLogoBytes) : chosen;
-    const image = await loadImage(content);
-    if (field.files[0] !== chosen) return;
-    const transfer = new DataTransfer();
-    transfer.items.add(new File([content], chosen.name, { type: content.type }));
-    field.files = transfer.files;
-    images.set(field.files[0], image);
-  } catch {
-    field.value = "";
-    document.getElementById("complaint").textContent = unreadable;
-  }
+  const { maxLogoBytes } = field.dataset;
+  const example = await loadedExample();
+  if (!example) return;
+  const content = chosen.size > maxLogoBytes ? await shrink(await loadImage(example, chosen), maxLogoBytes) : chosen;
+  const image = await loadImage(example, content);
+  if (field.files[0] !== chosen) return;
+  const transfer = new DataTransfer();
+  transfer.items.add(new File([content], chosen.name, { type: content.type }));
+  field.files = transfer.files;
+  chosenLogos.set(field.files[0], image);
 }
 
-function showNameAndLogo() {
+async function showNameAndLogo() {
   const { logo, name, remove_logo: remove } = fields();
-  const page = example();
-  const header = page.querySelector("header") ?? page.body.insertBefore(page.createElement("header"), page.body.firstChild);
-  if (!images.has(page)) images.set(page, header.querySelector("img")); // the saved logo
-  const image = images.get(logo.files[0]) ?? (remove?.checked ? null : images.get(page));
+  const example = await loadedExample();
+  if (!example) return;
+  if (!example.querySelector("header")) example.body.prepend(example.createElement("header"));
+  const header = example.querySelector("header");
+  if (!savedLogos.has(example)) savedLogos.set(example, header.querySelector("img"));
+  const image = chosenLogos.get(logo.files[0]) ?? (remove?.checked ? null : savedLogos.get(example));
   header.replaceChildren(image ?? "", name.value);
 }
 
 // The service adjusts the colour, so that the example matches the real pages.
 async function showColor() {
-  const { value } = fields().color;
-  if (!/^\s*#?([\da-f]{3}){0,2}\s*$/i.test(value)) return;
-  const response = await fetch(`/ui/branding?readable=${encodeURIComponent(value)}`, { redirect: "manual" });
-  const color = await response.text();
-  if (response.ok && value === fields().color.value) example().documentElement.style.setProperty("--accent", color);
+  const { color, picker } = fields();
+  const typed = color.value;
+  if (!color.validity.valid) return;
+  const digits = (typed.trim().replace("#", "") || color.placeholder.slice(1)).replace(/^(.)(.)(.)$/, "$1$1$2$2$3$3");
+  picker.value = `#${digits}`;
+  const response = await fetch(`/ui/branding?readable=${digits}`, { redirect: "manual" });
+  const [readable, example] = [await response.text(), await loadedExample()];
+  if (!response.ok || !example || typed !== color.value) return;
+  example.documentElement.style.setProperty("--brand", picker.value);
+  example.documentElement.style.setProperty("--accent", readable);
 }
 
 document.addEventListener("input", ({ target }) => {
   if (!target.matches("#brand *")) return;
+  document.querySelector(".message")?.style.setProperty("visibility", "hidden"); // without moving the form
   const { color, picker } = fields();
   if (target === picker) color.value = picker.value;
-  if (target === color && /^#?[\da-f]{6}$/i.test(color.value)) picker.value = `#${color.value.slice(-6)}`;
   if (target === picker || target === color) showColor().catch(() => {}); else showNameAndLogo();
 });
 
 document.addEventListener("change", async ({ target }) => {
   if (!target.matches("#brand #logo")) return;
-  if (target.files.length) await prepareLogo(target);
-  showNameAndLogo();
+  const [chosen] = target.files;
+  const button = target.form.querySelector("button");
+  if (chosen) {
+    complain("");
+    button.disabled = true; // until the file is small enough
+    await prepareLogo(target).catch(() => {
+      if (target.files[0] !== chosen) return;
+      target.value = "";
+      complain(target.dataset.unreadable);
+    });
+    button.disabled = false;
+  }
+  if (target.isConnected) showNameAndLogo();
 });
