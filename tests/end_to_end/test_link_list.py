@@ -388,7 +388,7 @@ def test_only_actions_that_change_the_selected_links_are_offered(chromium: Brows
         disable, enable = (page.get_by_role("button", name=name, exact=True) for name in ("Disable", "Enable"))
         rows.first.get_by_role("link").first.press("d")  # only selects the link
         expect(enable).to_be_hidden()
-        expect(page.locator("#press-again")).to_be_visible()
+        expect(page.locator("#press-again:visible")).to_have_text("Disable: press the key again to confirm.")
         page.keyboard.press("d")
         page.get_by_role("link", name="Select again").click()
         expect(enable).to_be_visible()

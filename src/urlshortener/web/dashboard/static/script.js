@@ -911,9 +911,11 @@ const isUsable = (control) =>
   control.matches(".back > a, .link-header a") || (control.closest("#selected") ?? control).checkVisibility();
 
 function askToPressAgain(key) {
-  const hint = document.querySelector(`#selected:has([aria-keyshortcuts=${key}]) #press-again`);
-  if (hint) hint.hidden = false;
-  announce(hint?.textContent ?? "");
+  const button = document.querySelector(`#selected [aria-keyshortcuts=${key}]`);
+  if (!button || getComputedStyle(button).display === "none") return true; // the action does not apply to this link
+  const hint = document.getElementById("press-again");
+  Object.assign(hint, { hidden: false, textContent: hint.dataset.text.replace("{}", button.firstChild.textContent) });
+  announce(hint.textContent);
   return true;
 }
 
