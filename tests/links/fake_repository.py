@@ -217,6 +217,9 @@ class FakeLinkRepository:
     ) -> Sequence[Link]:
         raise NotImplementedError
 
+    async def find_by_targets(self, targets: Collection[str], *, space: str = "") -> Mapping[str, str]:
+        raise NotImplementedError
+
     async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
         raise NotImplementedError
 

@@ -238,6 +238,12 @@ async def test_the_links_of_a_tag_are_read_in_the_order_of_their_last_change(dat
         assert "link_tags_by_change" in plan and not re.search("Sort|TEMP B-TREE|Seq Scan|SCAN", plan), plan
 
 
+async def test_the_targets_of_an_import_are_looked_up_in_their_index(database: RecordingDatabase) -> None:
+    await SqlLinkRepository(database).find_by_targets([f"https://example.org/{number}" for number in range(100)])
+    plan = await database.plan()
+    assert "links_target" in plan and not re.search(r"(Seq Scan on|SCAN) links\b", plan), plan
+
+
 async def test_a_few_links_without_clicks_are_found_without_checking_the_others(database: RecordingDatabase) -> None:
     reset = sa.delete(link_clicks).where(link_clicks.c.code.in_(["code7", "code30007"]))
     await database.long_transaction(lambda connection: connection.execute(reset))

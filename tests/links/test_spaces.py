@@ -91,7 +91,16 @@ async def test_codes_are_unique_over_all_spaces(links: LinkService) -> None:
     with pytest.raises(CodeTaken):
         await links.create(ADMIN, NewLink(URL, "cat"), HOSTS)
     [error] = await links.check_many(ADMIN, [NewLink(URL, "cat")], HOSTS)
-    assert isinstance(error, CodeTaken)
+    assert type(error) is CodeTaken, "LinkExists would reveal the target"
+
+
+async def test_urls_find_only_links_of_the_same_space_that_are_not_deleted(links: LinkService) -> None:
+    await links.create(TEAM, NewLink(URL, "cat"), HOSTS)
+    assert await links.find_by_urls(TEAM, ["HTTPS://example.com", "?"], HOSTS) == {"HTTPS://example.com": "cat"}
+    assert await links.find_by_urls(TEAM, [], HOSTS) == {}
+    assert await links.find_by_urls(ADMIN, [URL], HOSTS) == {}
+    await links.delete(TEAM, "cat")
+    assert await links.find_by_urls(TEAM, [URL], HOSTS) == {}
 
 
 async def test_an_idempotency_key_finds_no_link_of_another_space(links: LinkService, store: SqlLinkRepository) -> None:

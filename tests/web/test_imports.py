@@ -158,7 +158,6 @@ async def test_an_extended_table_creates_only_its_new_links(browser: httpx.Async
     await shorten(browser, "https://example.com/a", code="ant")
     page = await check(browser, "url,code,title\nEXAMPLE.com/a,Ant,New title\nexample.com/b,bee,")
     assert "Create 1 link 1 link already exists with the same target." in text_of(page)
-    assert "without a code" not in text_of(page)
     for _ in range(2):  # submitting it again gives the same result
         result = await browser.get((await send(browser, _Form(page.text).fields)).headers["Location"])
         assert "1 link created 1 link was skipped" in text_of(result)
@@ -170,9 +169,21 @@ async def test_a_table_with_only_existing_links_has_nothing_to_create(browser: h
     await shorten(browser, "https://example.com/a", code="ant")
     page = await check(browser, "url,code\nexample.com/a,ant")
     assert "No new links" in text_of(page) and "<button data-create" not in page.text
-    assert "Rows without a code always create a new link." in text_of(await check(browser, TABLE))
     await browser.post("/ui/links/ant", data={"delete": "yes"})
     assert "/ant was deleted" in text_of(await check(browser, TABLE))
+
+
+async def test_rows_without_a_code_can_be_left_out_if_their_target_has_a_link(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url,code\nexample.com/b,\nEXAMPLE.com/a,\nexample.com/a,other")
+    assert "Create 3 links 1 row has no code" in text_of(page)
+    assert text_of(page).count("Same target as /ant") == 1
+    [positions] = re.findall('name="remove" value="([^"]*)"', page.text)
+    page = await send(browser, _Form(page.text).fields, remove=positions)
+    assert "Create 2 links No errors found." in text_of(page)
+    created = await create(browser, _Form(page.text).fields)
+    assert [link["url"] for link in created] == ["https://example.com/b", "https://example.com/a"]
+    assert created[1]["code"] == "other"
 
 
 async def test_skipped_rows_are_not_among_the_rows_to_correct(browser: httpx.AsyncClient) -> None:
@@ -381,6 +392,9 @@ async def test_a_long_table_can_be_imported_twice(browser: httpx.AsyncClient) ->
         progress = await send(browser, _Form((await check(browser, table)).text).fields)
         address = (await send(browser, _Form(progress.text).fields)).headers["Location"]
         assert result in text_of(await browser.get(address))
+    progress = await send(browser, _Form((await check(browser, table + "no address,")).text).fields)
+    stopped = text_of(await send(browser, _Form(progress.text).fields))
+    assert "1 link cannot be created yet" in stopped and "were created" not in stopped
 
 
 async def test_the_result_of_a_long_table_loads_only_the_links_that_it_shows(

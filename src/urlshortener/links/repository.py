@@ -71,6 +71,13 @@ class LinkRepository(Protocol):
         """
         ...
 
+    async def find_by_targets(self, targets: Collection[str], *, space: str = "") -> Mapping[str, str]:
+        """Return the code of one link for each target that has any. Deleted links are ignored.
+
+        The result may be incomplete if thousands of links have these targets, or if a link was just created.
+        """
+        ...
+
     async def find_case_variants(self) -> Collection[str]:
         """Return the codes that are only found with their exact spelling, because another code differs only in case.
 

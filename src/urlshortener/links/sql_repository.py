@@ -58,6 +58,7 @@ MAX_RANDOM_CODES = 8  # how many random codes to try for a link, before an error
 
 _COLUMNS = columns_of(Link, links)
 _DRAFT_COLUMNS = [field.name for field in dataclasses.fields(Draft) if field.name in links.c]
+_MAX_READ_BY_TARGET = 3_000
 _PURGED_VALUES = {column.key: None for column in links.c if column.nullable} | {"target": PURGED_TARGET, "tags": ()}
 
 
@@ -222,6 +223,13 @@ class SqlLinkRepository:
     async def _find(self, connection: AsyncConnection, valid_codes: Collection[str]) -> Iterable[Link]:
         keys = {*valid_codes, *map(fold_case, valid_codes)}
         return await self._database.find(connection, Link, links, LOOKUP_CODE, keys)
+
+    async def find_by_targets(self, targets: Collection[str], *, space: str = "") -> Mapping[str, str]:
+        # The space is not in the condition, so that the index of targets is always used.
+        has_target = self._database.any_of(links.c.target, targets), IS_NOT_DELETED
+        statement = select(links.c.target, links.c.code, links.c.space).where(*has_target).limit(_MAX_READ_BY_TARGET)
+        rows = await self._database.read_replica(partial(fetch_all, statement=statement))
+        return {target: code for target, code, link_space in rows if link_space == space}
 
     async def find_case_variants(self) -> Collection[str]:
         statement = select(links.c.code).where(IS_CASE_VARIANT)

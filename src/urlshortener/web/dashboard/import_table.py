@@ -149,10 +149,6 @@ class LinkTable:
         campaigns = set(cells.get("utm_campaign", ()))
         return campaigns.pop() if len(campaigns) == 1 and not any(cells.get("tags", ())) else ""
 
-    @property
-    def has_rows_without_code(self) -> bool:
-        return any(any(row) and not dict(zip(self.columns, row, strict=True)).get("code") for row in self.rows)
-
     def first_part(self) -> "LinkTable":
         """Return the rows that one request handles."""
         return dataclasses.replace(self.only(range(len(self.rows))[:PART_ROWS]), warnings=self.warnings)

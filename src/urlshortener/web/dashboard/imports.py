@@ -71,7 +71,9 @@ class _Import:
         return cls(match[1], *(int(number or 0) for number in match.groups()[1:]))
 
     def __str__(self) -> str:
-        return f"{self.id}-{self.done}-{self.failed}-{self.skipped}" if self.done or self.skipped else self.id
+        if self.skipped:  # otherwise, use the shorter forms, which the previous version can also read
+            return f"{self.id}-{self.done}-{self.failed}-{self.skipped}"
+        return f"{self.id}-{self.done}-{self.failed}" if self.done else self.id
 
     def pending_rows(self, table: LinkTable) -> range:
         """Return the positions of the rows that have not been submitted yet."""
@@ -126,10 +128,18 @@ class ImportPages:
         try:
             table = await asyncio.to_thread(LinkTable.read, content)
             table = await self._with_campaign_tag(principal, table)
-            errors = await self._check(request, principal, table)
+            return await self._preview(request, principal, table, _Import())
         except InvalidRequest as error:
             return await _form(_decode(texts.get("table", b"")), error.message)
-        return await _table_page(table, _Import(), errors)
+
+    async def _preview(self, request: Request, principal: Principal, table: LinkTable, state: _Import) -> Response:
+        """Show a table with its errors, and mark the rows without a code whose target already has a link."""
+        errors = await self._check(request, principal, table)
+        new, _ = await _read_rows(request, table)
+        urls = {position: row.url for position, row in new.items() if not row.code and position not in errors}
+        codes = await self._links.find_by_urls(principal, urls.values(), self._public_url.own_hosts(request.scope))
+        duplicates = {position: codes[url] for position, url in urls.items() if url in codes}
+        return await _table_page(table, state, errors, duplicates=duplicates)
 
     async def _with_campaign_tag(self, principal: Principal, table: LinkTable) -> LinkTable:
         """Suggest the campaign of a table as a tag, so that the campaign has a report."""
@@ -185,8 +195,12 @@ class ImportPages:
         state = _Import.parse(_decode(texts["id"]))
         if "back" in texts:
             return await _form(await asyncio.to_thread(lambda: table.text))
-        if "check" in texts:
-            return await _table_page(table, state, await self._check(request, principal, table))
+        if "remove" in texts:
+            removed = set(_decode(texts["remove"]).split())
+            kept = [position for position in range(len(table.rows)) if str(position) not in removed]
+            table = await asyncio.to_thread(table.only, kept)
+        if "check" in texts or "remove" in texts:
+            return await self._preview(request, principal, table, state)
         only_valid = "valid" in texts
         try:
             return await self._submit_part(request, principal, table, state, only_valid=only_valid)
@@ -204,12 +218,12 @@ class ImportPages:
         pending = state.pending_rows(table)
         part, later = pending[:PART_ROWS], pending[PART_ROWS:]
         errors = await self._create_part(request, principal, table.only(part), state, only_valid=only_valid)
-        problems = _problems(errors)
-        if problems and not only_valid:
+        invalid = _errors_to_correct(errors)
+        if invalid and not only_valid:
             return await _table_page(table, state, errors)
         failed = [*range(len(pending), len(table.rows))]
-        failed += sorted(position for position, error in problems.items() if not isinstance(error, KeyReused | Gone))
-        done, skipped = state.done + len(part), state.skipped + len(errors) - len(problems)
+        failed += sorted(position for position, error in invalid.items() if not isinstance(error, KeyReused | Gone))
+        done, skipped = state.done + len(part), state.skipped + len(errors) - len(invalid)
         if any(any(table.rows[position]) for position in later):
             rest = await asyncio.to_thread(table.only, [*later, *failed])
             return await _progress_page(rest, _Import(state.id, done, len(failed), skipped), only_valid=only_valid)
@@ -230,7 +244,7 @@ class ImportPages:
         """
         is_repeated = bool(await self._links.find_created(principal, state.key_prefix, 1))
         errors = {} if is_repeated else await self._check(request, principal, table)
-        if _problems(errors) and not only_valid:
+        if _errors_to_correct(errors) and not only_valid:
             return errors
         refused = await self._create_rows(request, principal, table, state.key_prefix, errors)
         taken = [position for position, error in refused.items() if isinstance(error, CodeTaken)]
@@ -242,7 +256,11 @@ class ImportPages:
         new, errors = await _read_rows(request, table)
         found = await self._links.check_many(principal, list(new.values()), self._public_url.own_hosts(request.scope))
         errors |= {position: error for position, error in zip(new, found, strict=True) if error is not None}
-        taken = {position: error.taken for position, error in _problems(errors).items() if isinstance(error, CodeTaken)}
+        taken = {
+            position: error.taken
+            for position, error in _errors_to_correct(errors).items()
+            if isinstance(error, CodeTaken)
+        }
         links = await self._links.get_many(principal, list(taken.values()))
         return errors | {position: taken_code_error(links[code]) for position, code in taken.items() if code in links}
 
@@ -272,7 +290,7 @@ async def _read_rows(request: Request, table: LinkTable) -> tuple[dict[int, NewL
     return links, {position: row for position, row in rows.items() if isinstance(row, InvalidRequest)}
 
 
-def _problems(errors: Mapping[int, InvalidRequest]) -> dict[int, InvalidRequest]:
+def _errors_to_correct(errors: Mapping[int, InvalidRequest]) -> dict[int, InvalidRequest]:
     """Return the errors that the user must correct. Rows with the other errors are skipped."""
     return {position: error for position, error in errors.items() if not isinstance(error, LinkExists)}
 
@@ -305,23 +323,31 @@ async def _progress_page(
 
 
 async def _table_page(
-    table: LinkTable, state: _Import, errors: Mapping[int, InvalidRequest], problem: str = ""
+    table: LinkTable,
+    state: _Import,
+    errors: Mapping[int, InvalidRequest],
+    problem: str = "",
+    *,
+    duplicates: Mapping[int, str] | None = None,
 ) -> Response:
-    """Show the first part of a table."""
-    messages = {position: _messages(error, table.columns) for position, error in sorted(_problems(errors).items())}
+    """Show the first part of a table. `duplicates` has the codes of links with the same target as a row."""
+    messages = {
+        position: _messages(error, table.columns) for position, error in sorted(_errors_to_correct(errors).items())
+    }
     return await render(
         "import_table.html",
         table=table.first_part(),
         rest=await asyncio.to_thread(table.pack, PART_ROWS) if len(table.rows) > PART_ROWS else "",
         state=state,
         errors=messages,
+        duplicates=duplicates or {},
         existing={position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)},
         count=await asyncio.to_thread(sum, map(any, table.rows)),
         shown=_SHOWN_ROWS,
         labels=COLUMNS,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
         problem=problem,
-        created_url=f"{IMPORT}/{state}" if state.done else "",
+        created_url=f"{IMPORT}/{state}" if state.done > state.failed + state.skipped else "",
     )
 
 
