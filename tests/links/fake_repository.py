@@ -217,7 +217,7 @@ class FakeLinkRepository:
     ) -> Sequence[Link]:
         raise NotImplementedError
 
-    async def find_by_targets(self, targets: Collection[str], *, space: str = "") -> Mapping[str, str]:
+    async def find_by_targets(self, targets: Collection[str]) -> Sequence[Link]:
         raise NotImplementedError
 
     async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:

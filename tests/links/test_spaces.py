@@ -94,8 +94,9 @@ async def test_codes_are_unique_over_all_spaces(links: LinkService) -> None:
     assert type(error) is CodeTaken, "LinkExists would reveal the target"
 
 
-async def test_urls_find_only_links_of_the_same_space_that_are_not_deleted(links: LinkService) -> None:
+async def test_urls_find_only_active_links_of_the_same_space(links: LinkService) -> None:
     await links.create(TEAM, NewLink(URL, "cat"), HOSTS)
+    await links.create(TEAM, NewLink(URL, "disabled", enabled=False), HOSTS)
     assert await links.find_by_urls(TEAM, ["HTTPS://example.com", "?"], HOSTS) == {"HTTPS://example.com": "cat"}
     assert await links.find_by_urls(TEAM, [], HOSTS) == {}
     assert await links.find_by_urls(ADMIN, [URL], HOSTS) == {}

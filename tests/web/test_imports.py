@@ -157,7 +157,7 @@ async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient
 async def test_an_extended_table_creates_only_its_new_links(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/a", code="ant")
     page = await check(browser, "url,code,title\nEXAMPLE.com/a,Ant,New title\nexample.com/b,bee,")
-    assert "Create 1 link 1 link already exists with the same target." in text_of(page)
+    assert "Create 1 link 1 link already exists with the same code and target." in text_of(page)
     for _ in range(2):  # submitting it again gives the same result
         result = await browser.get((await send(browser, _Form(page.text).fields)).headers["Location"])
         assert "1 link created 1 link was skipped" in text_of(result)
@@ -176,7 +176,7 @@ async def test_a_table_with_only_existing_links_has_nothing_to_create(browser: h
 async def test_rows_without_a_code_can_be_left_out_if_their_target_has_a_link(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/a", code="ant")
     page = await check(browser, "url,code\nexample.com/b,\nEXAMPLE.com/a,\nexample.com/a,other")
-    assert "Create 3 links 1 row has no code" in text_of(page)
+    assert "already have a short link: row 3" in text_of(page)
     assert text_of(page).count("Same target as /ant") == 1
     [positions] = re.findall('name="remove" value="([^"]*)"', page.text)
     page = await send(browser, _Form(page.text).fields, remove=positions)
@@ -184,6 +184,15 @@ async def test_rows_without_a_code_can_be_left_out_if_their_target_has_a_link(br
     created = await create(browser, _Form(page.text).fields)
     assert [link["url"] for link in created] == ["https://example.com/b", "https://example.com/a"]
     assert created[1]["code"] == "other"
+
+
+async def test_a_duplicate_stays_marked_after_an_error_and_is_kept_once_edited(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url\nno address\n" + "example.com/new\n" * 110 + "example.com/a")
+    page = await send(browser, _Form(page.text).fields)
+    assert "Same target as /ant" in text_of(page)
+    page = await send(browser, corrected(page, "example.com/a", "example.com/b"), remove="111")
+    assert ("url", "example.com/b") in _Form(page.text).fields
 
 
 async def test_skipped_rows_are_not_among_the_rows_to_correct(browser: httpx.AsyncClient) -> None:

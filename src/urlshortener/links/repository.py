@@ -71,10 +71,10 @@ class LinkRepository(Protocol):
         """
         ...
 
-    async def find_by_targets(self, targets: Collection[str], *, space: str = "") -> Mapping[str, str]:
-        """Return the code of one link for each target that has any. Deleted links are ignored.
+    async def find_by_targets(self, targets: Collection[str]) -> Sequence[Link]:
+        """Return at most 3,000 links with these targets, from all spaces. Deleted links are left out.
 
-        The result may be incomplete if thousands of links have these targets, or if a link was just created.
+        A replica may be read, so very new links may be missing.
         """
         ...
 

@@ -147,14 +147,20 @@ class LinkService:
         return [_conflict(each, taken, counts) if isinstance(each, Draft) else each for each in drafts]
 
     async def find_by_urls(self, principal: Principal, urls: Iterable[str], own_hosts: OwnHosts) -> Mapping[str, str]:
-        """Return the code of one link for each URL that has any. Like `find_by_targets`, it may miss some."""
+        """Return the code of an active link for each URL that already has one.
+
+        Some may be missing if thousands of links lead to these URLs.
+        """
         principal.require(Role.EDITOR)
         now = self._now()
         drafts = {
             url: self._draft_or_error(principal, NewLink(url), own_hosts, now) async for (url,) in _in_steps(urls)
         }
         targets = {url: draft.target for url, draft in drafts.items() if isinstance(draft, Draft)}
-        found = await self._repository.find_by_targets(set(targets.values()), space=principal.space)
+        links = await self._repository.find_by_targets(set(targets.values()))
+        found = {
+            link.target: link.code for link in links if link.space == principal.space and link.destination.is_live(now)
+        }
         return {url: found[target] for url, target in targets.items() if target in found}
 
     async def find_created(self, principal: Principal, key_prefix: str, limit: int | None = None) -> Sequence[Link]:

@@ -224,12 +224,11 @@ class SqlLinkRepository:
         keys = {*valid_codes, *map(fold_case, valid_codes)}
         return await self._database.find(connection, Link, links, LOOKUP_CODE, keys)
 
-    async def find_by_targets(self, targets: Collection[str], *, space: str = "") -> Mapping[str, str]:
-        # The space is not in the condition, so that the index of targets is always used.
+    async def find_by_targets(self, targets: Collection[str]) -> Sequence[Link]:
         has_target = self._database.any_of(links.c.target, targets), IS_NOT_DELETED
-        statement = select(links.c.target, links.c.code, links.c.space).where(*has_target).limit(_MAX_READ_BY_TARGET)
+        statement = select(*_COLUMNS).where(*has_target).limit(_MAX_READ_BY_TARGET)
         rows = await self._database.read_replica(partial(fetch_all, statement=statement))
-        return {target: code for target, code, link_space in rows if link_space == space}
+        return _safe(map(_link, rows))
 
     async def find_case_variants(self) -> Collection[str]:
         statement = select(links.c.code).where(IS_CASE_VARIANT)

@@ -4,7 +4,7 @@ import asyncio
 import dataclasses
 import re
 import secrets
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from starlette.requests import Request
@@ -96,7 +96,7 @@ class ImportPages:
     A long table is handled in parts. The browser submits one after the other, and stops at a part with errors. If the
     user has chosen to create only the valid links, rows with errors are collected instead, and shown at the end.
 
-    A row is skipped if a link has its code and its target, so that a table can be extended and imported again.
+    A row is skipped if a link with the same code and target exists, so a table can be extended and imported again.
 
     Each row has an idempotency key, so that submitting the table again does not create a link twice. The links of a
     table are also found by these keys.
@@ -128,18 +128,39 @@ class ImportPages:
         try:
             table = await asyncio.to_thread(LinkTable.read, content)
             table = await self._with_campaign_tag(principal, table)
-            return await self._preview(request, principal, table, _Import())
+            errors = await self._check(request, principal, table)
         except InvalidRequest as error:
             return await _form(_decode(texts.get("table", b"")), error.message)
+        return await self._preview(request, principal, table, _Import(), errors)
 
-    async def _preview(self, request: Request, principal: Principal, table: LinkTable, state: _Import) -> Response:
-        """Show a table with its errors, and mark the rows without a code whose target already has a link."""
-        errors = await self._check(request, principal, table)
-        new, _ = await _read_rows(request, table)
-        urls = {position: row.url for position, row in new.items() if not row.code and position not in errors}
-        codes = await self._links.find_by_urls(principal, urls.values(), self._public_url.own_hosts(request.scope))
-        duplicates = {position: codes[url] for position, url in urls.items() if url in codes}
+    async def _preview(
+        self,
+        request: Request,
+        principal: Principal,
+        table: LinkTable,
+        state: _Import,
+        errors: Mapping[int, InvalidRequest],
+    ) -> Response:
+        """Show a table with its errors and duplicates."""
+        found = await self._find_duplicates(request, principal, table)
+        duplicates = {position: code for position, code in found.items() if position not in errors}
         return await _table_page(table, state, errors, duplicates=duplicates)
+
+    async def _find_duplicates(self, request: Request, principal: Principal, table: LinkTable) -> dict[int, str]:
+        """Find the rows without a code whose target already has an active link. Return that link's code by position."""
+        new, _ = await _read_rows(request, table)
+        urls = {position: row.url for position, row in new.items() if not row.code}
+        codes = await self._links.find_by_urls(principal, urls.values(), self._public_url.own_hosts(request.scope))
+        return {position: codes[url] for position, url in urls.items() if url in codes}
+
+    async def _without_duplicates(
+        self, request: Request, principal: Principal, table: LinkTable, marked: Collection[str]
+    ) -> LinkTable:
+        """Remove the rows at these positions, unless they have been edited so that they are no longer duplicates."""
+        removed = {
+            position for position in await self._find_duplicates(request, principal, table) if str(position) in marked
+        }
+        return await asyncio.to_thread(table.only, [each for each in range(len(table.rows)) if each not in removed])
 
     async def _with_campaign_tag(self, principal: Principal, table: LinkTable) -> LinkTable:
         """Suggest the campaign of a table as a tag, so that the campaign has a report."""
@@ -196,11 +217,9 @@ class ImportPages:
         if "back" in texts:
             return await _form(await asyncio.to_thread(lambda: table.text))
         if "remove" in texts:
-            removed = set(_decode(texts["remove"]).split())
-            kept = [position for position in range(len(table.rows)) if str(position) not in removed]
-            table = await asyncio.to_thread(table.only, kept)
+            table = await self._without_duplicates(request, principal, table, set(_decode(texts["remove"]).split()))
         if "check" in texts or "remove" in texts:
-            return await self._preview(request, principal, table, state)
+            return await self._preview(request, principal, table, state, await self._check(request, principal, table))
         only_valid = "valid" in texts
         try:
             return await self._submit_part(request, principal, table, state, only_valid=only_valid)
@@ -220,7 +239,7 @@ class ImportPages:
         errors = await self._create_part(request, principal, table.only(part), state, only_valid=only_valid)
         invalid = _errors_to_correct(errors)
         if invalid and not only_valid:
-            return await _table_page(table, state, errors)
+            return await self._preview(request, principal, table, state, errors)
         failed = [*range(len(pending), len(table.rows))]
         failed += sorted(position for position, error in invalid.items() if not isinstance(error, KeyReused | Gone))
         done, skipped = state.done + len(part), state.skipped + len(errors) - len(invalid)
