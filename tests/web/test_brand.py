@@ -185,6 +185,16 @@ def test_a_readable_color_is_not_changed() -> None:
     assert Brand(color="#0a5d3a").color_on_light == "#0a5d3a"
 
 
+def test_a_dark_blue_stays_blue_when_it_is_lightened() -> None:
+    red, _, blue = bytes.fromhex(Brand(color="#0b2545").color_on_dark[1:])
+    assert blue > 2 * red
+
+
+@pytest.mark.parametrize("start", [b"", b'<?xml version="1.0"?>', b'<?xml\nversion="1.0"?>'])
+def test_an_svg_file_may_begin_with_a_declaration(start: bytes) -> None:
+    assert logo_url(start + SVG)
+
+
 def test_contrast_is_the_ratio_that_wcag_defines() -> None:
     assert contrast("#000000", "#ffffff") == pytest.approx(21)
     assert contrast("#767676", "#ffffff") == pytest.approx(4.54, abs=0.01)

@@ -1,5 +1,6 @@
 """A brand, the rules for its values, and the contrast of its color."""
 
+import colorsys
 import re
 from base64 import b64encode
 from dataclasses import dataclass
@@ -13,7 +14,7 @@ _LOGO_TYPES = {
     rb"\x89PNG\r\n": "image/png",
     rb"\xff\xd8\xff": "image/jpeg",
     rb"RIFF....WEBP": "image/webp",
-    rb"(\xef\xbb\xbf)?\s*<(\?xml |!--|!DOCTYPE svg|svg)": "image/svg+xml",
+    rb"(\xef\xbb\xbf)?\s*<(\?xml\s|!--|!DOCTYPE svg|svg)": "image/svg+xml",
 }
 
 
@@ -56,12 +57,17 @@ def logo_url(content: bytes) -> str | None:
 
 
 def readable(color: str, background: str) -> str:
-    """Mix the color with black or white until it is readable on the background. Colors are written as `#rrggbb`."""
-    end = 0 if luminance(background) > 0.5 else 255
+    """Darken or lighten the color until it is readable on the background. Colors are written as `#rrggbb`.
+
+    Hue and saturation are kept. Mixing with white would turn dark colors gray.
+    """
+    hue, lightness, saturation = colorsys.rgb_to_hls(*(byte / 255 for byte in bytes.fromhex(color[1:])))
+    end = 0 if luminance(background) > 0.5 else 1
     for percent in range(0, 101, 5):
-        mixed = "#" + "".join(f"{round(part + (end - part) * percent / 100):02x}" for part in bytes.fromhex(color[1:]))
-        if contrast(mixed, background) >= _MIN_CONTRAST:
-            return mixed
+        parts = colorsys.hls_to_rgb(hue, lightness + (end - lightness) * percent / 100, saturation)
+        shade = "#" + bytes(round(part * 255) for part in parts).hex()
+        if contrast(shade, background) >= _MIN_CONTRAST:
+            return shade
     raise ValueError("No color is readable on this background.")
 
 

@@ -33,7 +33,7 @@ async function shrink(image, maxBytes, scale = Math.min(1, MAX_WIDTH / image.wid
 const chosenLogos = new WeakMap(); // by file
 const savedLogos = new WeakMap(); // by example
 
-// Without an example, the file is left for the service to check.
+// If the example did not load, only the service checks the file.
 async function prepareLogo(field) {
   const [chosen] = field.files;
   const { maxLogoBytes } = field.dataset;
@@ -79,6 +79,13 @@ document.addEventListener("input", ({ target }) => {
   const { color, picker } = fields();
   if (target === picker) color.value = picker.value;
   if (target === picker || target === color) showColor().catch(() => {}); else showNameAndLogo();
+});
+
+// After an error, the form contains values that were not saved.
+document.addEventListener("htmx:afterSettle", () => {
+  if (!document.querySelector("#brand .error")) return;
+  showNameAndLogo();
+  showColor().catch(() => {});
 });
 
 document.addEventListener("change", async ({ target }) => {
