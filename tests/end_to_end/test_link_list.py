@@ -389,6 +389,9 @@ def test_only_actions_that_change_the_selected_links_are_offered(chromium: Brows
         rows.first.get_by_role("link").first.press("d")  # only selects the link
         expect(enable).to_be_hidden()
         expect(page.locator("#press-again:visible")).to_have_text("Disable: press the key again to confirm.")
+        page.keyboard.press("Delete")  # another key does not confirm
+        expect(page.locator("#press-again:visible")).to_have_text("Delete: press the key again to confirm.")
+        page.keyboard.press("d")
         page.keyboard.press("d")
         page.get_by_role("link", name="Select again").click()
         expect(enable).to_be_visible()

@@ -912,20 +912,23 @@ const isUsable = (control) =>
 
 function askToPressAgain(key) {
   const button = document.querySelector(`#selected [aria-keyshortcuts=${key}]`);
-  if (!button || getComputedStyle(button).display === "none") return true; // the action does not apply to this link
+  if (!button || getComputedStyle(button).display === "none") return; // the action does not apply to this link
   const hint = document.getElementById("press-again");
-  Object.assign(hint, { hidden: false, textContent: hint.dataset.text.replace("{}", button.firstChild.textContent) });
+  Object.assign(hint, { key, hidden: false, textContent: hint.dataset.text.replace("{}", button.firstChild.textContent) });
   announce(hint.textContent);
-  return true;
 }
 
 function press(key) {
   const selector = `[aria-keyshortcuts="${CSS.escape(key)}"]`;
   const link = document.activeElement.closest(".links li");
   // Without a selection, these keys select the link that has the focus. A change needs a second key press.
-  if (link && ["t", "d", "r", "Delete"].includes(key) && !document.querySelector(".links :checked")) {
-    link.querySelector("[type=checkbox]")?.click();
-    if (key !== "t") return askToPressAgain(key);
+  const isChange = ["d", "r", "Delete"].includes(key);
+  const selects = link && (isChange || key === "t") && !document.querySelector(".links :checked");
+  if (selects) link.querySelector("[type=checkbox]")?.click();
+  const awaitedKey = document.querySelector("#press-again:not([hidden])")?.key ?? key;
+  if (isChange && (selects || key !== awaitedKey)) {
+    askToPressAgain(key);
+    return true;
   }
   const control = link?.querySelector(selector)
     ?? [...document.querySelectorAll(selector)].find((each) => !each.closest(".links") && isUsable(each));
