@@ -190,6 +190,11 @@ def test_a_dark_blue_stays_blue_when_it_is_lightened() -> None:
     assert blue > 2 * red
 
 
+def test_a_color_that_is_almost_black_becomes_gray() -> None:
+    parts = bytes.fromhex(Brand(color="#000001").color_on_dark[1:])
+    assert max(parts) - min(parts) < 10
+
+
 @pytest.mark.parametrize("start", [b"", b'<?xml version="1.0"?>', b'<?xml\nversion="1.0"?>'])
 def test_an_svg_file_may_begin_with_a_declaration(start: bytes) -> None:
     assert logo_url(start + SVG)

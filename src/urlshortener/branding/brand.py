@@ -10,6 +10,7 @@ DEFAULT_COLOR = "#2457d6"
 # The worst-case backgrounds for contrast in the light and dark color schemes of web/templates/page.html.
 _LIGHT, _DARK = "#f6f7f9", "#1d2128"
 _MIN_CONTRAST = 4.5  # WCAG 2.2, level AA
+_MIN_CHROMA = 0.2  # below this, a color looks less saturated than its HLS value says
 _LOGO_TYPES = {
     rb"\x89PNG\r\n": "image/png",
     rb"\xff\xd8\xff": "image/jpeg",
@@ -59,11 +60,15 @@ def logo_url(content: bytes) -> str | None:
 def readable(color: str, background: str) -> str:
     """Darken or lighten the color until it is readable on the background. Colors are written as `#rrggbb`.
 
-    Hue and saturation are kept. Mixing with white would turn dark colors gray.
+    The hue is kept. So is the saturation, unless the color is almost black, white or gray.
     """
-    hue, lightness, saturation = colorsys.rgb_to_hls(*(byte / 255 for byte in bytes.fromhex(color[1:])))
+    if contrast(color, background) >= _MIN_CONTRAST:
+        return color
+    rgb = [byte / 255 for byte in bytes.fromhex(color[1:])]
+    hue, lightness, saturation = colorsys.rgb_to_hls(*rgb)
+    saturation *= min(1, (max(rgb) - min(rgb)) / _MIN_CHROMA)
     end = 0 if luminance(background) > 0.5 else 1
-    for percent in range(0, 101, 5):
+    for percent in range(5, 101, 5):
         parts = colorsys.hls_to_rgb(hue, lightness + (end - lightness) * percent / 100, saturation)
         shade = "#" + bytes(round(part * 255) for part in parts).hex()
         if contrast(shade, background) >= _MIN_CONTRAST:
