@@ -386,6 +386,8 @@ def test_only_actions_that_change_the_selected_links_are_offered(chromium: Brows
     with new_page(chromium) as page:
         rows = open_list(page, system, 2)
         disable, enable = (page.get_by_role("button", name=name, exact=True) for name in ("Disable", "Enable"))
+        rows.first.get_by_role("link").first.press("r")  # does not apply to an active link
+        expect(rows.first.get_by_role("checkbox")).not_to_be_checked()
         rows.first.get_by_role("link").first.press("d")  # only selects the link
         expect(enable).to_be_hidden()
         expect(page.locator("#press-again:visible")).to_have_text("Disable: press the key again to confirm.")

@@ -912,7 +912,7 @@ const isUsable = (control) =>
 
 function askToPressAgain(key) {
   const button = document.querySelector(`#selected [aria-keyshortcuts=${key}]`);
-  if (!button || getComputedStyle(button).display === "none") return; // the action does not apply to this link
+  if (!button || getComputedStyle(button).display === "none") return selectNone(); // the action does not apply to this link
   const hint = document.getElementById("press-again");
   Object.assign(hint, { key, hidden: false, textContent: hint.dataset.text.replace("{}", button.firstChild.textContent) });
   announce(hint.textContent);
