@@ -68,7 +68,7 @@ _TYPES = {
     "values.svg": "image/svg+xml",
 }
 _OMITTED = {
-    "style.css": rb'/\*.*?\*/|(?<=[{};:,\n])\s+(?!["\s])|;?\s+(?=})| (?={)',  # comments and needless spaces
+    "style.css": rb'/\*.*?\*/\s*|(?<=[{};:,>\n])\s+(?!["\s])|;?\s+(?=})| (?=[{>])',  # comments and needless spaces
     "values.svg": rb"<!--.*?-->|\n",
 }
 
