@@ -4,13 +4,14 @@ import colorsys
 import re
 from base64 import b64encode
 from dataclasses import dataclass
+from functools import lru_cache
 
 MAX_NAME_LENGTH = 60
 DEFAULT_COLOR = "#2457d6"
 # The worst-case backgrounds for contrast in the light and dark color schemes of web/templates/page.html.
 _LIGHT, _DARK = "#f6f7f9", "#1d2128"
 _MIN_CONTRAST = 4.5  # WCAG 2.2, level AA
-_MIN_CHROMA = 0.2  # below this, a color looks less saturated than its HLS value says
+_MIN_CHROMA = 0.2  # below this, HLS overstates how saturated a color looks
 _LOGO_TYPES = {
     rb"\x89PNG\r\n": "image/png",
     rb"\xff\xd8\xff": "image/jpeg",
@@ -57,6 +58,7 @@ def logo_url(content: bytes) -> str | None:
     return found and f"data:{found};base64,{b64encode(content).decode()}"
 
 
+@lru_cache(16)  # every page for visitors needs it
 def readable(color: str, background: str) -> str:
     """Darken or lighten the color until it is readable on the background. Colors are written as `#rrggbb`.
 
