@@ -63,22 +63,21 @@ def load(language: str) -> None:
         _TEMPLATES.get_template(name)
 
 
-def page(html: str, status: int = 200, headers: Mapping[str, str] | None = None) -> Response:
-    """Return a response with an HTML page that contains its own style. The headers forbid scripts and other files."""
+def page(
+    html: str, status: int = 200, headers: Mapping[str, str] | None = None, *, is_example: bool = False
+) -> Response:
+    """Return a response with an HTML page that contains its own style. The headers forbid scripts and other files.
+
+    With `is_example`, the dashboard may show the page in a frame, and add a logo that has not been saved yet.
+    """
     head, _, body = html.partition("</style>")
-    policy = _policy(head.partition("<style>")[2], '<img src="data:' in body)
+    has_logo = is_example or '<img src="data:' in body
+    policy = _policy(head.partition("<style>")[2], has_logo, "self" if is_example else "none")
     return HTMLResponse(html, status, {**_HEADERS, "Content-Security-Policy": policy, **(headers or {})})
 
 
-def example_page(html: str) -> Response:
-    """Like `page`, but the dashboard may show it in a frame, and add a logo that has not been saved yet."""
-    style = html.partition("</style>")[0].partition("<style>")[2]
-    policy = _policy(style, has_logo=True, ancestors="self")
-    return page(html, headers={"Cache-Control": "no-store", "Content-Security-Policy": policy})
-
-
 @lru_cache(16)
-def _policy(style: str, has_logo: bool, ancestors: str = "none") -> str:
+def _policy(style: str, has_logo: bool, ancestors: str) -> str:
     digest = b64encode(sha256(style.encode()).digest()).decode()
     images = "img-src data:; " if has_logo else ""
     return (

@@ -102,8 +102,10 @@ class BrandingPage:
 
 def _example(name: str, language: str) -> Response:
     if name == "preview":
-        return pages.example_page(pages.preview_page(BRANDING, _EXAMPLE_TARGET, language))
-    return pages.example_page(pages.problem_page(int(name), "", language))
+        html = pages.preview_page(BRANDING, _EXAMPLE_TARGET, language)
+    else:
+        html = pages.problem_page(int(name), "", language)
+    return pages.page(html, headers={"Cache-Control": "no-store"}, is_example=True)
 
 
 def _read_name(text: str) -> str:
