@@ -172,8 +172,8 @@ async def download_tags(browser: httpx.AsyncClient, query: str) -> list[str]:
     ("query", "lines"),
     [
         ("", ["tag,links,clicks", "pets,1,0", "spring sale,2,0"]),  # no totals are saved yet
-        ("period=7d&sort=clicks", ["tag,links,clicks,period_before", "spring sale,2,21,6", "pets,1,14,4"]),
-        ("from=2026-11-20&to=2026-11-22&start=s", ["tag,links,clicks,period_before", "spring sale,2,9,9"]),
+        ("period=7d&sort=clicks", ["tag,links,clicks,previous_clicks", "spring sale,2,21,6", "pets,1,14,4"]),
+        ("from=2026-11-20&to=2026-11-22&start=s", ["tag,links,clicks,previous_clicks", "spring sale,2,9,9"]),
     ],
 )
 async def test_the_list_of_tags_can_be_downloaded(campaign: httpx.AsyncClient, query: str, lines: list[str]) -> None:
@@ -323,7 +323,7 @@ async def test_a_month_is_compared_with_the_month_before(
     assert re.search(r"Previous period: \w+ 1\D", text_of(page))
     assert ("Rest of the previous period" in page.text) == (days_before == 31)
     table = csv.DictReader(io.StringIO((await browser.get(f"/ui/links/cat?{dates}&csv=clicks")).text))
-    assert sum(int(row["period_before"] or 0) for row in table) == days_before
+    assert sum(int(row["previous_clicks"] or 0) for row in table) == days_before
 
 
 async def test_all_time_of_a_new_tag_begins_with_its_first_link(campaign: httpx.AsyncClient, clock: Clock) -> None:

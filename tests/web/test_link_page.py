@@ -144,7 +144,7 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
     assert countries.headers["content-disposition"].endswith("''cat_country_2026-11-23_2026-11-23.csv")
     assert countries.text.splitlines() == ["\ufeffcountry,clicks,name", "DE,2,Germany", "unknown,1,unknown"]
     hours = (await browser.get("/ui/links/cat?period=today&csv=clicks")).text.splitlines()
-    assert (hours[0], hours[10]) == ("\ufeffhour,clicks,period_before,note", "2026-11-23 09:00,0,0,")
+    assert (hours[0], hours[10]) == ("\ufeffhour,clicks,previous_clicks,note", "2026-11-23 09:00,0,0,")
     assert hours[11] == "2026-11-23 10:00,3,0,Partial: both periods are counted up to 10:00 UTC."
     assert (await browser.get("/ui/links/cat?csv=colour")).status_code == 404
     assert (await browser.get("/ui/links/unknown?csv=clicks")).status_code == 404

@@ -73,9 +73,9 @@ def _graph_rows(clicks: Clicks, reader_zone: tzinfo) -> Sequence[dict[str, objec
     previous = series.previous or []
     rows += [{} for _ in previous[len(rows) :]]  # the previous month may have more days
     for position, count in enumerate(previous):
-        rows[position]["period_before"] = count
+        rows[position]["previous_clicks"] = count
         if clicks.before and interval == "day":
-            rows[position]["compared_with"] = clicks.before.start + position * _DAY
+            rows[position]["previous_day"] = clicks.before.start + position * _DAY
     if previous and not clicks.has_ended:
         current = series.position_at(clicks.read_at)
         rows[current]["note"] = f"Partial: both periods are counted up to {clicks.read_at.astimezone(zone):%H:%M %Z}."

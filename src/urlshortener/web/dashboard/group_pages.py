@@ -114,7 +114,7 @@ class GroupPages:
             return row if tag.clicks is not None else {**row, "note": "Choose a period to get these numbers."}
         group = await self._analytics.find_group(tag.name)
         total = await self._clicks.read_total(view, group)
-        row = {"tag": tag.name, "links": len(group.codes), "clicks": total.clicks, "period_before": total.previous}
+        row = {"tag": tag.name, "links": len(group.codes), "clicks": total.clicks, "previous_clicks": total.previous}
         return {**row, "note": "Only the most clicked links are included."} if group.is_capped else row
 
     def _view_of_tags(self, request: Request) -> View:
