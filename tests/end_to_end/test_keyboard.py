@@ -201,6 +201,16 @@ def test_keys_select_the_focused_link_if_none_is_selected(chromium: Browser, sys
         expect(page.locator(".links :checked")).to_have_count(1)
 
 
+def test_space_selects_the_link_that_has_the_focus(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 2)
+        for key in ("Escape", "j", "j", "Space"):
+            page.keyboard.press(key)
+        expect(rows.nth(1).get_by_role("checkbox")).to_be_checked()
+        page.keyboard.press("Space")
+        expect(rows.nth(1).get_by_role("checkbox")).not_to_be_checked()
+
+
 def test_the_keyboard_returns_to_the_same_row_after_an_action(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 3)

@@ -1023,6 +1023,7 @@ document.addEventListener("keydown", (event) => {
     // From the search field, do not move into an outdated list.
     ArrowDown: () => (event.target.id === "search" ? !unappliedFilters.size : isInRow || isInEmptyUrl) && goToLink(1),
     ArrowUp: () => isInRow && goToLink(-1),
+    " ": () => isInRow && press("x"),
   };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
   if (!isDone) return;
