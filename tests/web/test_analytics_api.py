@@ -431,6 +431,16 @@ async def test_explain_compares_answered_and_counted_clicks(
     assert "The link is disabled or deleted, so there are no new clicks." in found["notes"]
 
 
+@pytest.mark.parametrize(("clicks", "start"), [(1, "The only click"), (2, "Of the 2 clicks")])
+async def test_explain_says_how_many_clicks_came_from_bots(
+    analytics: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, clicks: int, start: str
+) -> None:
+    events = [access_event("cat", number + 1, clock.at, user_agent="curl/8.0") for number in range(clicks)]
+    await stats.record(events)
+    notes = (await analytics.get("/api/v1/analytics/cat/explain")).json()["notes"]
+    assert any(note.startswith(start) for note in notes)
+
+
 async def test_a_count_is_explained_without_the_links_database(
     stats: SqliteAnalytics, archive: DayArchive, clock: Clock, readiness: Readiness
 ) -> None:

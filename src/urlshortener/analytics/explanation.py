@@ -206,6 +206,13 @@ def _describe_delay(waiting: int | None, missing: int | None, stores: Mapping[st
 def _describe_bots(stats: LinkStats | None) -> Sequence[str]:
     if stats is None or not stats.bots:
         return []
+    if stats.access_count == 1:
+        return [
+            Message(
+                "The only click since the link was created came from a bot, such as a search engine, a link preview, "
+                "an automated browser or curl."
+            )
+        ]
     people = stats.access_count - stats.bots
     return [
         Message(
