@@ -15,10 +15,12 @@ import pytest
 
 from tests.web.conftest import Links
 from tests.web.pages import found, shorten, text_of
+from tests.web.undo import NO_HOSTS
 from urlshortener.errors import StoreUnavailable, TooManyRequests
-from urlshortener.links.link import Link
+from urlshortener.links.link import Change, Link
 from urlshortener.links.service import LinkService
 from urlshortener.principal import ADMIN
+from urlshortener.web.dashboard.import_titles import MAX_NEW_TITLES
 from urlshortener.web.limits import RequestLimits
 
 TABLE = "url\tcode\ttitle\ttags\nhttps://example.com/a\tant\tAn ant\tsale, mail\nexample.com/b\t\tA bee\t\n"
@@ -163,6 +165,49 @@ async def test_an_extended_table_creates_only_its_new_links(browser: httpx.Async
         assert "1 link created 1 link was skipped" in text_of(result)
         assert codes_in(result) == ["bee"]
     assert (await links.service.get(ADMIN, "ant")).title is None
+
+
+async def update_titles(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
+    [seen] = re.findall('name="titles" value="([^"]*)"', page.text)
+    return await send(browser, _Form(page.text).fields, titles=seen)
+
+
+async def test_titles_of_existing_links_are_updated_on_request(browser: httpx.AsyncClient, links: Links) -> None:
+    table = "url,code,title\n" + "".join(f"example.com/,{code},{{}}\n" for code in ("ant", "bee", "cat", "dog"))
+    await create(browser, _Form((await check(browser, table.format("Atn", "", "Cat", "Dog"))).text).fields)
+    page = await check(browser, table.format("Ant", "Bee", "Cat", "") + "example.com/,ANT,Again\nexample.com/,eel,Eel")
+    assert re.findall("Saved title: [A-Za-z]+|No title is saved", text_of(page)) == [
+        "Saved title: Atn",
+        "No title is saved",
+    ]
+    page = await update_titles(browser, page)
+    assert "Create 1 link 2 titles were updated." in text_of(page) and 'name="titles"' not in page.text
+    saved = await links.service.get_many(ADMIN, ["ant", "bee", "cat", "dog", "eel"])
+    assert {code: link.title for code, link in saved.items()} == {
+        "ant": "Ant",
+        "bee": "Bee",
+        "cat": "Cat",
+        "dog": "Dog",
+    }
+
+
+async def test_a_title_that_was_changed_after_the_preview_is_kept(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="ant")
+    page = await check(browser, "url,code,title\nexample.com/,ant,From the table")
+    await links.service.update(ADMIN, "ant", Change(title="From a colleague"), NO_HOSTS)
+    text = text_of(await update_titles(browser, page))
+    assert "0 titles were updated." in text and "Saved title: From a colleague" in text
+
+
+async def test_many_titles_are_shown_and_updated_in_steps(browser: httpx.AsyncClient) -> None:
+    rows = "".join(f"example.com/,link{number},{{0}}\n" for number in range(MAX_NEW_TITLES + 5))
+    await create(browser, _Form((await check(browser, "url,code,title\n" + rows.format("Old"))).text).fields)
+    page = await check(browser, "url,code,title\n" + rows.format("New"))
+    for count in (MAX_NEW_TITLES, 5):
+        assert text_of(page).count("Saved title: Old") == count
+        page = await update_titles(browser, page)
+        assert f"{count} titles were updated." in text_of(page)
+    assert "Saved title" not in text_of(page)
 
 
 async def test_a_table_with_only_existing_links_has_nothing_to_create(browser: httpx.AsyncClient) -> None:

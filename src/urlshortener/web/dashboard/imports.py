@@ -24,7 +24,7 @@ from urlshortener.errors import (
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
-from urlshortener.messages import Message
+from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
@@ -38,6 +38,7 @@ from urlshortener.web.dashboard.import_table import (
     PART_ROWS,
     LinkTable,
 )
+from urlshortener.web.dashboard.import_titles import NewTitle, find_new_titles, save_titles
 from urlshortener.web.dashboard.link_counts import ExportedClicks
 from urlshortener.web.dashboard.link_form import as_tag, error_messages, taken_code_error
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
@@ -97,6 +98,7 @@ class ImportPages:
     user has chosen to create only the valid links, rows with errors are collected instead, and shown at the end.
 
     A row is skipped if a link with the same code and target exists, so a table can be extended and imported again.
+    The titles of these links are updated only on request.
 
     Each row has an idempotency key, so that submitting the table again does not create a link twice. The links of a
     table are also found by these keys.
@@ -140,15 +142,32 @@ class ImportPages:
         table: LinkTable,
         state: _Import,
         errors: Mapping[int, InvalidRequest],
+        *,
+        message: str = "",
     ) -> Response:
-        """Show a table with its errors and duplicates."""
-        found = await self._find_duplicates(request, principal, table)
-        duplicates = {position: code for position, code in found.items() if position not in errors}
-        return await _table_page(table, state, errors, duplicates=duplicates)
-
-    async def _find_duplicates(self, request: Request, principal: Principal, table: LinkTable) -> dict[int, str]:
-        """Find the rows without a code whose target already has an active link. Return that link's code by position."""
+        """Show a table with its errors, its duplicates and the titles that differ from those of existing links."""
         new, _ = await _read_rows(request, table)
+        found = await self._find_duplicates(request, principal, new)
+        duplicates = {position: code for position, code in found.items() if position not in errors}
+        titles = await find_new_titles(self._links, principal, new, _existing_codes(errors))
+        return await _table_page(table, state, errors, duplicates=duplicates, new_titles=titles, message=message)
+
+    async def _update_titles(
+        self, request: Request, principal: Principal, table: LinkTable, state: _Import, seen: Collection[str]
+    ) -> Response:
+        """Give existing links the titles of their rows, and show the table again."""
+        new, _ = await _read_rows(request, table)
+        errors = await self._check(request, principal, table)
+        titles = await find_new_titles(self._links, principal, new, _existing_codes(errors))
+        own_hosts = self._public_url.own_hosts(request.scope)
+        count = await save_titles(self._links, principal, titles.values(), seen, own_hosts)
+        message = plural("%(num)s title was updated.", "%(num)s titles were updated.", count)
+        return await self._preview(request, principal, table, state, errors, message=message)
+
+    async def _find_duplicates(
+        self, request: Request, principal: Principal, new: Mapping[int, NewLink]
+    ) -> dict[int, str]:
+        """Find the rows without a code whose target already has an active link. Return that link's code by position."""
         urls = {position: row.url for position, row in new.items() if not row.code}
         codes = await self._links.find_by_urls(principal, urls.values(), self._public_url.own_hosts(request.scope))
         return {position: codes[url] for position, url in urls.items() if url in codes}
@@ -157,9 +176,9 @@ class ImportPages:
         self, request: Request, principal: Principal, table: LinkTable, marked: Collection[str]
     ) -> LinkTable:
         """Remove the rows at these positions, unless they have been edited so that they are no longer duplicates."""
-        removed = {
-            position for position in await self._find_duplicates(request, principal, table) if str(position) in marked
-        }
+        new, _ = await _read_rows(request, table)
+        duplicates = await self._find_duplicates(request, principal, new)
+        removed = {position for position in duplicates if str(position) in marked}
         return await asyncio.to_thread(table.only, [each for each in range(len(table.rows)) if each not in removed])
 
     async def _with_campaign_tag(self, principal: Principal, table: LinkTable) -> LinkTable:
@@ -211,11 +230,13 @@ class ImportPages:
     async def _submit_checked(
         self, request: Request, principal: Principal, fields: Sequence[tuple[str, bytes]], texts: Mapping[str, bytes]
     ) -> Response:
-        """Create the links of a table that was checked, check it again, or return to its text."""
+        """Create the links of a table that was checked, check it again, update titles, or return to its text."""
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
         state = _Import.parse(_decode(texts["id"]))
         if "back" in texts:
             return await _form(await asyncio.to_thread(lambda: table.text))
+        if "titles" in texts:
+            return await self._update_titles(request, principal, table, state, set(_decode(texts["titles"]).split()))
         if "remove" in texts:
             table = await self._without_duplicates(request, principal, table, set(_decode(texts["remove"]).split()))
         if "check" in texts or "remove" in texts:
@@ -314,6 +335,11 @@ def _errors_to_correct(errors: Mapping[int, InvalidRequest]) -> dict[int, Invali
     return {position: error for position, error in errors.items() if not isinstance(error, LinkExists)}
 
 
+def _existing_codes(errors: Mapping[int, InvalidRequest]) -> dict[int, str]:
+    """Return the code of each row that is skipped because its link exists, by position."""
+    return {position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)}
+
+
 def _titles_and_urls(links: Sequence[Link], origin: str) -> str:
     """Return two columns to paste into a spreadsheet, or an empty string if no link has a title."""
     rows = [(escape_formula(link.title or ""), f"{origin}/{link.code}") for link in links]
@@ -348,6 +374,8 @@ async def _table_page(
     problem: str = "",
     *,
     duplicates: Mapping[int, str] | None = None,
+    new_titles: Mapping[int, NewTitle] | None = None,
+    message: str = "",
 ) -> Response:
     """Show the first part of a table. `duplicates` has the codes of links with the same target as a row."""
     messages = {
@@ -360,7 +388,9 @@ async def _table_page(
         state=state,
         errors=messages,
         duplicates=duplicates or {},
-        existing={position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)},
+        existing=_existing_codes(errors),
+        new_titles=new_titles or {},
+        message=message,
         count=await asyncio.to_thread(sum, map(any, table.rows)),
         shown=_SHOWN_ROWS,
         labels=COLUMNS,
