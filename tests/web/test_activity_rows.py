@@ -43,6 +43,7 @@ async def test_a_row_does_not_attribute_a_later_target_to_the_creator(
 ) -> None:
     await create(links, clock, *CODES[:4])
     await links.service.update(INTRUDER, "link003", Change(EVIL), NO_HOSTS)
+    await links.service.update(INTRUDER, "link002", Change(title="Same target"), NO_HOSTS)
     text = text_of(await browser.get("/ui/activity?name=admin"))
     assert "/link003 Now leads to evil.example/ /link002 → example.com/" in text
 

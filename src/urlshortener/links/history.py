@@ -46,6 +46,13 @@ class LinkHistory:
         return next((change for change in self.changes if change.version == version), None)
 
 
+def has_first_target(link: Link, history: LinkHistory | None) -> bool:
+    """Return whether a link is known to have had the same target since it was created."""
+    if history is None or history.next is not None:
+        return link.version == 1
+    return not any("target" in change.fields for change in history.changes)
+
+
 class ChangeCursor(NamedTuple):
     """The position of a change among the changes of all links."""
 

@@ -19,8 +19,8 @@ from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.accounts.history import AccountHistory
 from urlshortener.errors import LinkChanged
 from urlshortener.link_key import is_link_key
-from urlshortener.links.history import ActivityFilter, ChangeCursor
-from urlshortener.links.link import Change
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor
+from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import find_earlier_urls, plan_reversal
 from urlshortener.links.service import LinkService
@@ -93,8 +93,8 @@ class ActivityPage:
             return redirect(_View(code=code).url())
         result = QueryParams() if may_be_forged(request) else request.query_params
         examples = [(row, entry) for row in page.link_rows for entry in row.examples]
-        # Combined rows need a history only to follow renamed tags.
-        history_codes = {entry.code for row, entry in examples if not row.action or "tags" in entry.change.fields}
+        links = await self._links.get_many(principal, {entry.code for _, entry in examples})
+        history_codes = {entry.code for row, entry in examples if not row.action or _needs_history(entry, links)}
         return await render(
             "activity.html",
             view=view,
@@ -105,7 +105,7 @@ class ActivityPage:
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
             page=page,
-            links=await self._links.get_many(principal, {entry.code for _, entry in examples}),
+            links=links,
             histories=await self._links.histories(principal, history_codes, _SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
@@ -182,6 +182,13 @@ class ActivityPage:
             await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
             return "undo_incomplete" if reversal.manual_fields else "undo"
         return "undo" if reversal.is_undone else "undo_failed"
+
+
+def _needs_history(entry: ActivityEntry, links: Mapping[str, Link]) -> bool:
+    """Whether a combined row needs the history, to follow renamed tags or to see if a new link kept its target."""
+    if entry.change.fields:
+        return "tags" in entry.change.fields
+    return entry.code in links and links[entry.code].version > 1
 
 
 def _suggested(names: Sequence[str]) -> Sequence[str]:
