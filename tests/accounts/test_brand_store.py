@@ -2,6 +2,7 @@
 
 import pytest
 
+from urlshortener.accounts.history import AccountHistory, Action
 from urlshortener.branding.brand import Brand
 from urlshortener.branding.store import BrandStore
 from urlshortener.database.base import Database
@@ -25,6 +26,16 @@ async def test_after_saving_the_default_new_settings_apply(database: Database) -
     await store.save(ADMIN, SAVED)
     await store.save(ADMIN, DEFAULT)
     assert await BrandStore(database, Brand("New")).reload() == Brand("New")
+
+
+async def test_only_real_changes_are_recorded(database: Database) -> None:
+    store, other = BrandStore(database, DEFAULT), BrandStore(database, DEFAULT)
+    await store.save(ADMIN, DEFAULT)
+    await store.save(ADMIN, SAVED)
+    await other.save(ADMIN, SAVED)  # its copy is outdated
+    await other.save(ADMIN, DEFAULT)
+    changes = await AccountHistory(database).list(ADMIN, None, 10)
+    assert [change.action for change in changes] == [Action.BRAND_REMOVED, Action.BRAND_CHANGED]
 
 
 async def test_only_admins_of_the_first_space_change_the_brand(database: Database) -> None:

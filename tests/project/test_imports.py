@@ -25,7 +25,7 @@ _MAY_IMPORT = {
     "settings": {"errors", "principal", "branding"},
     "database": set[str](),
     "accounts": {"principal", "database"},
-    "branding": {"principal", "database"},
+    "branding": {"principal", "database", "accounts"},
     "links": {"principal", "database"},
     "transfer": {"field_synonyms", "principal", "links"},
     "events": set[str](),

@@ -321,9 +321,9 @@ def people(sessions: Sessions, clock: Clock) -> People:
 
 
 @pytest.fixture
-def brands(sessions: Sessions) -> Iterator[BrandStore]:
+def brands(sessions: Sessions, clock: Clock) -> Iterator[BrandStore]:
     """The brand of all pages. Tests may change its default."""
-    store = BrandStore(sessions._database, Brand())
+    store = BrandStore(sessions._database, Brand(), clock)
     use_brand(lambda: store.current)
     yield store
     use_brand(Brand)

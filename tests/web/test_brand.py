@@ -8,6 +8,7 @@ import httpx
 import pytest
 
 from tests.web.api import created
+from tests.web.conftest import Clock
 from tests.web.pages import text_of
 from urlshortener.branding.brand import Brand, contrast, logo_url
 from urlshortener.branding.store import BrandStore
@@ -68,6 +69,15 @@ async def test_visitors_see_what_an_admin_has_saved(browser: httpx.AsyncClient, 
     page = (await shortener.get("/nobody", headers=BROWSER)).text
     assert f'<header><img src="{logo_url(SVG)}" alt="">Müller &amp; Co</header>' in page
     assert "--accent: #0a5d3a" in page
+
+
+async def test_activity_shows_who_has_changed_the_branding(browser: httpx.AsyncClient, clock: Clock) -> None:
+    for name in ("Acme", "Acme", ""):  # the second save changes nothing
+        clock.advance(minutes=1)
+        await save(browser, name=name)
+    for query in ("", "?name=admin"):
+        text = text_of(await browser.get(f"/ui/activity{query}"))
+        assert re.findall(r"admin (\w+) the (?:saved )?branding", text) == ["removed", "changed"]
 
 
 async def test_the_logo_stays_until_it_is_removed(browser: httpx.AsyncClient, brands: BrandStore) -> None:

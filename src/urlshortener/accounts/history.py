@@ -1,4 +1,4 @@
-"""The history of people and API keys: who has granted or removed access, and when."""
+"""The history of people, API keys and the brand: who has changed them, and when."""
 
 import dataclasses
 from collections.abc import Sequence
@@ -20,7 +20,7 @@ _COLUMNS = account_changes.c
 
 
 class Action(StrEnum):
-    """What happened to an account."""
+    """What happened to an account, or to the brand."""
 
     KEY_CREATED = "key_created"
     KEY_REVOKED = "key_revoked"
@@ -30,16 +30,18 @@ class Action(StrEnum):
     PASSWORD_CHANGED = "password_changed"  # noqa: S105 (not a password)
     ROLE_CHANGED = "role_changed"
     REMOVED = "removed"
+    BRAND_CHANGED = "brand_changed"
+    BRAND_REMOVED = "brand_removed"  # the brand from the settings applies again
 
 
 @dataclass(frozen=True, slots=True)
 class AccountChange:
-    """A change to a person or an API key."""
+    """A change to a person, an API key or the brand."""
 
     changed_at: datetime
     changed_by: str  # the name of a principal
     action: str  # a value of Action; a later version may store others
-    account: str  # the name that the person or key has as a principal
+    account: str  # the name that the person or key has as a principal; empty for the brand
     role: str | None = None  # the new role; None if the action sets no role
     space: str = FIRST_SPACE
     id: str = field(default_factory=lambda: uuid4().hex)

@@ -316,7 +316,7 @@ account_changes = Table(
     Column("id", Bytewise, nullable=False),  # random
     Column("changed_by", Text(), nullable=False),  # the name of a principal
     Column("action", Text(), nullable=False),
-    Column("account", Text(), nullable=False),  # the name of a principal
+    Column("account", Text(), nullable=False),  # the name of a principal; empty for the brand
     Column("role", Text(), nullable=True),
     PrimaryKeyConstraint("space", "changed_at", "id", name="account_changes_pkey"),
     Index("account_changes_by_name", "changed_by", "changed_at", "id"),

@@ -31,7 +31,7 @@ _ACTIONS = {
 
 @dataclass(frozen=True, slots=True)
 class AccountEntry:
-    """A change to a person or an API key. It always has a row of its own."""
+    """A change to a person, an API key or the brand. It always has a row of its own."""
 
     change: AccountChange
 

@@ -52,6 +52,8 @@ _ACCOUNT_ACTIONS: Mapping[str, Message] = {
     Action.PASSWORD_CHANGED: Message("changed their password"),
     Action.ROLE_CHANGED: Message("changed the role of %(account)s to %(role)s"),
     Action.REMOVED: Message("removed %(account)s"),
+    Action.BRAND_CHANGED: Message("changed the branding"),
+    Action.BRAND_REMOVED: Message("removed the saved branding"),
 }
 
 
@@ -89,7 +91,7 @@ def describe(
 
 
 def describe_account_change(change: AccountChange, account: Markup) -> Markup:
-    """Return what somebody did to a person or an API key as HTML, for example `revoked key Newsletter`."""
+    """Return what somebody did to a person, a key or the brand as HTML, for example `revoked key Newsletter`."""
     if change.action not in _ACCOUNT_ACTIONS:
         return Markup("{} {}").format(change.action, account)
     role = ROLE_NAMES[change.role] if change.role else ""
