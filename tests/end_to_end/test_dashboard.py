@@ -559,11 +559,12 @@ def test_the_url_of_an_import_stays_readable_beside_all_utm_columns(chromium: Br
 
 def test_buttons_and_fields_have_two_heights(chromium: Browser, system: System) -> None:
     controls = "main :is(.button, button:not(.icon, .tag, .periods *), select, [type=search], [type=email], .row input)"
-    heights = set()
+    names_by_height = {}
     with new_page(chromium) as page:
         sign_in(page, system)
         link = f"/links/{shorten(page)}"
         for path in ("", link, f"{link}?tab=qr", "/clicks", "/people", "/keys", "/account", "/activity", "/import"):
             page.goto(f"{pages_of(system)}/ui{path}")
-            heights.update(page.locator(controls).evaluate_all("all => all.map(each => each.offsetHeight)"))
-    assert heights - {0} == {32, 42}  # hidden controls have no height
+            for control in page.locator(controls).filter(visible=True).all():
+                names_by_height[control.evaluate("element => element.offsetHeight")] = (path, control.text_content())
+    assert names_by_height.keys() == {32, 42}, names_by_height
