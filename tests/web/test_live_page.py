@@ -43,7 +43,7 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     page = text_of(await browser.get("/ui/live"))
     assert "Redirected unknown Waiting to be counted unknown Counted 3 Redis ok" in page
     assert "Counting is up to date" not in page
-    assert "Latest clicks No links can be shown" in page
+    assert "Recently clicked No links can be shown" in page
     assert " open data-problem" in (await browser.get("/ui/live")).text
     assert "The counts cannot be read at the moment. These are from" in page
     monkeypatch.undo()
@@ -92,14 +92,14 @@ async def test_the_page_names_the_links_that_were_just_clicked(
     monkeypatch.setattr(live_page, "_KEPT_SECONDS", -1)
     for code in ("cat", "dog", "fox"):
         await shorten(browser, "https://example.com/", code=code, title=code)
-    assert "Latest clicks Open a short link" in text_of(await browser.get("/ui/live"))
+    assert "Recently clicked Open a short link" in text_of(await browser.get("/ui/live"))
     await stats.record([access_event("cat", 0, clock.at), access_event("dog", 1, clock.at)])
     clock.advance(minutes=14)
     page = text_of(await browser.get("/ui/live"))
     assert "Last click14 minutes ago" in page and "/dog14 minutes ago" in page and "/dog1 " in page
     await stats.record([access_event("cat", 2, clock.at, user_agent="curl/8.0")])
     page = text_of(await browser.get("/ui/live"))
-    assert "Latest clicks, including bots" in page
+    assert "Recently clicked (including bots)" in page
     assert "Last click /catjust now /dog14 minutes ago Most clicked today LinkClicks today /cat1 /dog1" in page
     await browser.post("/ui/links/cat", data={"delete": "yes"})
     assert "/cat" not in text_of(await browser.get("/ui/live"))
