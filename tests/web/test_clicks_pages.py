@@ -660,7 +660,7 @@ async def test_the_list_of_tags_loads_a_total_only_if_the_stored_one_is_zero(
     assert ">18</data>" in (await campaign.get(html.unescape(pets), headers=REFRESH)).text
 
 
-async def test_the_most_clicked_links_have_their_share_of_all_clicks(campaign: httpx.AsyncClient) -> None:
+async def test_the_most_clicked_links_show_their_share_of_all_clicks(campaign: httpx.AsyncClient) -> None:
     page = (await campaign.get("/ui/tags/spring%20sale?period=7d")).text
     ranking = page.partition("Most clicked links")[2].partition("</table>")[0]
     assert re.findall(r"<td>(\d+)\s*<td>(\d+)%", ranking) == [("14", "67"), ("7", "33")]

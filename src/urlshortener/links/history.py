@@ -46,7 +46,7 @@ class LinkHistory:
         return next((change for change in self.changes if change.version == version), None)
 
 
-def has_first_target(link: Link, history: LinkHistory | None) -> bool:
+def has_original_target(link: Link, history: LinkHistory | None) -> bool:
     """Return whether a link is known to have had the same target since it was created."""
     if history is None or history.next is not None:
         return link.version == 1

@@ -23,7 +23,7 @@ from urlshortener.analytics.link_groups import MAX_LINKS
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidParameter, NotFound
-from urlshortener.links.history import has_first_target
+from urlshortener.links.history import has_original_target
 from urlshortener.links.own_hosts import is_loopback
 from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.messages import Message, plural
@@ -282,7 +282,7 @@ _TEMPLATES.globals |= {
     "yesterday_label": YESTERDAY,
     "calendar_periods": calendar_periods,
     "format_start_of_day": format_start_of_day,
-    "has_first_target": has_first_target,
+    "has_original_target": has_original_target,
     "readable_url": readable_url,
     "parameters_of": parameters_of,
     "short_target": short_target,
