@@ -204,6 +204,22 @@ def test_the_technical_details_open_when_a_problem_begins_and_stay_as_the_reader
         page.unroute_all(behavior="ignoreErrors")
 
 
+def test_a_button_updates_titles_from_a_table_but_enter_does_not(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        code = shorten(page)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.locator("#table").fill(f"url,code,title\n{TARGET},{code},Spring")
+        page.locator("form:has(#table) button").first.click()
+        page.get_by_label("Title, row").fill("Summer ")
+        page.keyboard.press("Enter")
+        expect(page.get_by_label("Title, row")).to_have_attribute("value", "Summer")  # in the new preview
+        page.get_by_role("button", name="Update 1 title").click()
+        expect(page.get_by_role("main").get_by_text("1 title was updated.")).to_be_visible()
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        expect(page.get_by_role("heading", level=1)).to_have_text("Summer")
+
+
 def test_choosing_a_column_updates_the_preview_of_an_import(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)

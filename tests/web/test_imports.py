@@ -13,12 +13,13 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.web.conftest import Links
+from tests.web.conftest import Clock, Links
 from tests.web.pages import found, shorten, text_of
 from tests.web.undo import NO_HOSTS
 from urlshortener.errors import StoreUnavailable, TooManyRequests
 from urlshortener.links.link import Change, Link
 from urlshortener.links.service import LinkService
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard.import_titles import MAX_NEW_TITLES
 from urlshortener.web.limits import RequestLimits
@@ -159,7 +160,7 @@ async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient
 async def test_an_extended_table_creates_only_its_new_links(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/a", code="ant")
     page = await check(browser, "url,code,title\nEXAMPLE.com/a,Ant,New title\nexample.com/b,bee,")
-    assert "Create 1 link 1 link already exists with the same code and target." in text_of(page)
+    assert "Create 1 link 1 link already exists with the same code and target" in text_of(page)
     for _ in range(2):  # submitting it again gives the same result
         result = await browser.get((await send(browser, _Form(page.text).fields)).headers["Location"])
         assert "1 link created 1 link was skipped" in text_of(result)
@@ -196,18 +197,42 @@ async def test_a_title_that_was_changed_after_the_preview_is_kept(browser: httpx
     page = await check(browser, "url,code,title\nexample.com/,ant,From the table")
     await links.service.update(ADMIN, "ant", Change(title="From a colleague"), NO_HOSTS)
     text = text_of(await update_titles(browser, page))
-    assert "0 titles were updated." in text and "Saved title: From a colleague" in text
+    assert "No title was updated." in text and "Saved title: From a colleague" in text
 
 
-async def test_many_titles_are_shown_and_updated_in_steps(browser: httpx.AsyncClient) -> None:
+async def test_many_titles_are_shown_and_updated_in_steps(browser: httpx.AsyncClient, clock: Clock) -> None:
     rows = "".join(f"example.com/,link{number},{{0}}\n" for number in range(MAX_NEW_TITLES + 5))
     await create(browser, _Form((await check(browser, "url,code,title\n" + rows.format("Old"))).text).fields)
     page = await check(browser, "url,code,title\n" + rows.format("New"))
+    clock.advance(minutes=1)
     for count in (MAX_NEW_TITLES, 5):
         assert text_of(page).count("Saved title: Old") == count
         page = await update_titles(browser, page)
         assert f"{count} titles were updated." in text_of(page)
     assert "Saved title" not in text_of(page)
+    assert f"admin changed the titles of {MAX_NEW_TITLES + 5} links" in text_of(await browser.get("/ui/activity"))
+
+
+@pytest.mark.parametrize(("saved", "sent"), [("a\r\nb", "a\nb"), ("a\rb", "ab")])
+async def test_other_line_breaks_do_not_make_a_title_new(
+    browser: httpx.AsyncClient, links: Links, saved: str, sent: str
+) -> None:
+    await links.service.create(ADMIN, NewLink("https://example.com/", code="ant", title=saved), NO_HOSTS)
+    text = text_of(await check(browser, f'url,code,title\nexample.com/,ant,"{sent}"'))
+    assert "No new links" in text and "Saved title" not in text
+
+
+async def test_the_table_is_kept_if_titles_cannot_be_updated(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: object, **__: object) -> None:
+        raise StoreUnavailable("The database is not available.")
+
+    await shorten(browser, "https://example.com/", code="ant")
+    page = await check(browser, "url,code,title\nexample.com/,ant,Typed")
+    monkeypatch.setattr(LinkService, "update", fail)
+    page = await update_titles(browser, page)
+    assert "Nothing you typed is lost." in text_of(page) and ("title", "Typed") in _Form(page.text).fields
 
 
 async def test_a_table_with_only_existing_links_has_nothing_to_create(browser: httpx.AsyncClient) -> None:

@@ -26,6 +26,7 @@ _ACTIONS = {
     ("expires_at", True): Message("set the expiry date of %(link)s"),
     ("expires_at", False): Message("removed the expiry date of %(link)s"),
     **dict.fromkeys([("tags", True), ("tags", False)], Message("changed the tags of %(link)s")),
+    **dict.fromkeys([("title", True), ("title", False)], Message("changed the titles of %(link)s")),
 }
 
 

@@ -17,13 +17,13 @@ MAX_NEW_TITLES = 100
 
 
 class NewTitle(NamedTuple):
-    """The title of a row, which differs from that of its link."""
+    """A title in the table that differs from the saved title of its link."""
 
     link: Link
     title: str
 
     @property
-    def key(self) -> str:
+    def version_key(self) -> str:
         """Identifies the version of the link that the user has seen. It contains no spaces."""
         return f"{self.link.id.hex}:{self.link.version}"
 
@@ -44,21 +44,30 @@ async def find_new_titles(
     different = (
         (position, NewTitle(saved[code], title))
         for code, (position, title) in first_rows.items()
-        if code in saved and saved[code].title != title
+        if code in saved and _on_one_line(saved[code].title or "") != _on_one_line(title)
     )
     return dict(islice(different, MAX_NEW_TITLES))
 
 
-async def save_titles(
-    links: LinkService, principal: Principal, titles: Iterable[NewTitle], seen: Collection[str], own_hosts: OwnHosts
-) -> int:
-    """Save the titles whose `key` is in `seen`, and return how many were saved.
+def _on_one_line(title: str) -> str:
+    """Remove line breaks, because browsers change them in a form."""
+    return title.replace("\r", "").replace("\n", "")
 
-    So a link that somebody has changed since the preview keeps its title. After Unavailable, the call can be repeated.
+
+async def save_titles(
+    links: LinkService,
+    principal: Principal,
+    titles: Iterable[NewTitle],
+    previewed: Collection[str],
+    own_hosts: OwnHosts,
+) -> int:
+    """Save the titles whose `version_key` is in `previewed`, and return how many were saved.
+
+    A link that has changed since the preview keeps its title. After Unavailable, the call can be repeated.
     """
     saved = 0
     for new in titles:
-        if new.key in seen:
+        if new.version_key in previewed:
             with suppress(LinkChanged, NotFound):
                 await links.update(
                     principal, new.link.code, Change(title=new.title), own_hosts, version=new.link.version

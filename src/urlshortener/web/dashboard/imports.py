@@ -38,7 +38,7 @@ from urlshortener.web.dashboard.import_table import (
     PART_ROWS,
     LinkTable,
 )
-from urlshortener.web.dashboard.import_titles import NewTitle, find_new_titles, save_titles
+from urlshortener.web.dashboard.import_titles import MAX_NEW_TITLES, NewTitle, find_new_titles, save_titles
 from urlshortener.web.dashboard.link_counts import ExportedClicks
 from urlshortener.web.dashboard.link_form import as_tag, error_messages, taken_code_error
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
@@ -153,15 +153,17 @@ class ImportPages:
         return await _table_page(table, state, errors, duplicates=duplicates, new_titles=titles, message=message)
 
     async def _update_titles(
-        self, request: Request, principal: Principal, table: LinkTable, state: _Import, seen: Collection[str]
+        self, request: Request, principal: Principal, table: LinkTable, state: _Import, previewed: Collection[str]
     ) -> Response:
         """Give existing links the titles of their rows, and show the table again."""
         new, _ = await _read_rows(request, table)
         errors = await self._check(request, principal, table)
         titles = await find_new_titles(self._links, principal, new, _existing_codes(errors))
         own_hosts = self._public_url.own_hosts(request.scope)
-        count = await save_titles(self._links, principal, titles.values(), seen, own_hosts)
+        count = await save_titles(self._links, principal, titles.values(), previewed, own_hosts)
         message = plural("%(num)s title was updated.", "%(num)s titles were updated.", count)
+        if not count:
+            message = Message("No title was updated. If a link has changed since the preview, it keeps its title.")
         return await self._preview(request, principal, table, state, errors, message=message)
 
     async def _find_duplicates(
@@ -235,14 +237,15 @@ class ImportPages:
         state = _Import.parse(_decode(texts["id"]))
         if "back" in texts:
             return await _form(await asyncio.to_thread(lambda: table.text))
-        if "titles" in texts:
-            return await self._update_titles(request, principal, table, state, set(_decode(texts["titles"]).split()))
-        if "remove" in texts:
-            table = await self._without_duplicates(request, principal, table, set(_decode(texts["remove"]).split()))
-        if "check" in texts or "remove" in texts:
-            return await self._preview(request, principal, table, state, await self._check(request, principal, table))
         only_valid = "valid" in texts
         try:
+            if "titles" in texts:
+                return await self._update_titles(request, principal, table, state, _words(texts["titles"]))
+            if "remove" in texts:
+                table = await self._without_duplicates(request, principal, table, _words(texts["remove"]))
+            if "check" in texts or "remove" in texts:
+                errors = await self._check(request, principal, table)
+                return await self._preview(request, principal, table, state, errors)
             return await self._submit_part(request, principal, table, state, only_valid=only_valid)
         except Unavailable as error:
             if "continue" in texts:
@@ -390,6 +393,7 @@ async def _table_page(
         duplicates=duplicates or {},
         existing=_existing_codes(errors),
         new_titles=new_titles or {},
+        max_new_titles=MAX_NEW_TITLES,
         message=message,
         count=await asyncio.to_thread(sum, map(any, table.rows)),
         shown=_SHOWN_ROWS,
@@ -405,6 +409,10 @@ def _messages(error: InvalidRequest, columns: Sequence[str]) -> Mapping[str, str
     if isinstance(error, KeyReused | Gone):
         return {"url": Message("A link was already created from this row. Change it in the list of links.")}
     return {field or "url": message for field, message in error_messages(error, columns).items()}
+
+
+def _words(content: bytes) -> set[str]:
+    return set(_decode(content).split())
 
 
 def _decode(content: bytes) -> str:
