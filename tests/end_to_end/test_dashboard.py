@@ -209,13 +209,16 @@ def test_a_button_updates_titles_from_a_table_but_enter_does_not(chromium: Brows
         sign_in(page, system)
         code = shorten(page)
         page.goto(f"{pages_of(system)}/ui/import")
-        page.locator("#table").fill(f"url,code,title\n{TARGET},{code},Spring")
+        page.locator("#table").fill(f"url,code,title\n{TARGET},{code},Spring\nhttps://example.com/new,,")
         page.locator("form:has(#table) button").first.click()
-        page.get_by_label("Title, row").fill("Summer ")
+        title = page.get_by_label("Title, row").first
+        title.fill("Summer ")
         page.keyboard.press("Enter")
-        expect(page.get_by_label("Title, row")).to_have_attribute("value", "Summer")  # in the new preview
+        expect(title).to_have_attribute("value", "Summer")  # in the new preview
         page.get_by_role("button", name="Update 1 title").click()
         expect(page.get_by_role("main").get_by_text("1 title was updated.")).to_be_visible()
+        page.get_by_role("button", name="Create 1 link").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("1 link created")
         page.goto(f"{pages_of(system)}/ui/links/{code}")
         expect(page.get_by_role("heading", level=1)).to_have_text("Summer")
 
