@@ -1,65 +1,29 @@
 """The pages on which many links are created from a table, requested like from a browser without JavaScript."""
 
 import base64
-import csv
 import html
-import io
 import re
 import zlib
 from collections.abc import Sequence
-from html.parser import HTMLParser
 from typing import Any
 
 import httpx
 import pytest
 
-from tests.web.conftest import Clock, Links
+from tests.web.conftest import Links
+from tests.web.imports import Fields, TableForm, check, create, send
 from tests.web.pages import found, shorten, text_of
-from tests.web.undo import NO_HOSTS
 from urlshortener.errors import StoreUnavailable, TooManyRequests
-from urlshortener.links.link import Change, Link
+from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
-from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
-from urlshortener.web.dashboard.import_titles import MAX_NEW_TITLES
 from urlshortener.web.limits import RequestLimits
 
 TABLE = "url\tcode\ttitle\ttags\nhttps://example.com/a\tant\tAn ant\tsale, mail\nexample.com/b\t\tA bee\t\n"
 
-Fields = list[tuple[str, str]]
-
-
-class _Form(HTMLParser):
-    """The fields that a browser sends when the table on the page is submitted."""
-
-    def __init__(self, page: str) -> None:
-        super().__init__()
-        self.fields: Fields = []
-        self.feed(page.partition('action="/ui/import"')[2])
-
-    def handle_starttag(self, tag: str, attributes: list[tuple[str, str | None]]) -> None:
-        given = dict(attributes)
-        if tag == "input" and given.get("name"):
-            self.fields.append((given["name"] or "", given.get("value") or ""))
-
-
-async def send(browser: httpx.AsyncClient, fields: Fields, **others: str) -> httpx.Response:
-    return await browser.post("/ui/import", files=[(name, (None, text)) for name, text in [*fields, *others.items()]])
-
-
-async def check(browser: httpx.AsyncClient, table: str) -> httpx.Response:
-    return await send(browser, [("table", table), ("file", "")])
-
-
-async def create(browser: httpx.AsyncClient, fields: Fields) -> list[dict[str, str]]:
-    """Submit a checked table, and return the rows of the CSV file with the new links."""
-    created = await send(browser, fields)
-    exported = await browser.get(created.headers["Location"] + "?csv")
-    return list(csv.DictReader(io.StringIO(exported.content.decode("utf-8-sig"))))
-
 
 def corrected(page: httpx.Response, wrong: str, right: str) -> Fields:
-    return [(name, right if text == wrong else text) for name, text in _Form(page.text).fields]
+    return [(name, right if text == wrong else text) for name, text in TableForm(page.text).fields]
 
 
 def codes_in(page: httpx.Response) -> list[str]:
@@ -70,7 +34,7 @@ async def test_links_are_created_from_pasted_cells_in_their_order(browser: httpx
     checked = await check(browser, TABLE)
     assert "Create 2 links No errors found." in text_of(checked)
     assert "You have no links yet" in (await browser.get("/ui")).text
-    created = await send(browser, _Form(checked.text).fields)
+    created = await send(browser, TableForm(checked.text).fields)
     assert created.status_code == 303
     page = await browser.get(created.headers["Location"])
     ant, bee = codes_in(page)
@@ -88,7 +52,7 @@ async def test_line_breaks_in_a_cell_are_kept(browser: httpx.AsyncClient, links:
 
 
 async def test_submitting_a_table_again_creates_nothing_twice(browser: httpx.AsyncClient) -> None:
-    fields = _Form((await check(browser, TABLE)).text).fields
+    fields = TableForm((await check(browser, TABLE)).text).fields
     first, second = [await send(browser, fields) for _ in range(2)]
     assert first.headers["Location"] == second.headers["Location"]
     assert len(codes_in(await browser.get("/ui"))) == 2
@@ -98,7 +62,9 @@ async def test_rows_keep_the_numbers_of_the_spreadsheet(browser: httpx.AsyncClie
     page = await check(browser, "Our links\nurl,title\nexample.com/a,A\n\nno URL,B\n")
     assert "cannot be created yet: row 5." in text_of(page)
     for button in ("check", "valid"):
-        assert "cannot be created yet: row 5." in text_of(await send(browser, _Form(page.text).fields, **{button: "1"}))
+        assert "cannot be created yet: row 5." in text_of(
+            await send(browser, TableForm(page.text).fields, **{button: "1"})
+        )
 
 
 @pytest.mark.parametrize("numbers", ["", "7", "x " + "9" * 5_000])
@@ -112,12 +78,12 @@ async def test_tags_are_added_to_all_parts_of_a_table_and_corrected_in_one_field
 ) -> None:
     for name in ("imports.PART_ROWS", "imports._SHOWN_ROWS", "import_table.PART_ROWS"):
         monkeypatch.setattr(f"urlshortener.web.dashboard.{name}", 1)
-    fields = _Form((await check(browser, TABLE)).text).fields
+    fields = TableForm((await check(browser, TABLE)).text).fields
     assert (await send(browser, fields, added_tags="x" * 257)).status_code == 422
     invalid = await send(browser, fields, added_tags="x" * 65)
     assert "A tag must have 1 to 64 characters" in text_of(invalid)
     progress = await send(browser, corrected(invalid, "x" * 65, "spring, mail"))
-    assert (await send(browser, _Form(progress.text).fields)).status_code == 303
+    assert (await send(browser, TableForm(progress.text).fields)).status_code == 303
     assert len(await found(browser, tag="spring")) == 2
     assert await found(browser, tag="sale") == ["ant"]
 
@@ -125,7 +91,7 @@ async def test_tags_are_added_to_all_parts_of_a_table_and_corrected_in_one_field
 async def test_a_file_can_be_chosen(browser: httpx.AsyncClient) -> None:
     content = "Long URL;Slug;Title\r\nhttps://example.com/;cat;Größe\r\n".encode("cp1252")
     page = await browser.post("/ui/import", files={"table": (None, ""), "file": ("links.csv", content)})
-    assert ("title", "Größe") in _Form(page.text).fields
+    assert ("title", "Größe") in TableForm(page.text).fields
 
 
 async def test_every_row_shows_its_error_and_nothing_is_created_until_all_are_corrected(
@@ -162,77 +128,10 @@ async def test_an_extended_table_creates_only_its_new_links(browser: httpx.Async
     page = await check(browser, "url,code,title\nEXAMPLE.com/a,Ant,New title\nexample.com/b,bee,")
     assert "Create 1 link 1 link already exists with the same code and target" in text_of(page)
     for _ in range(2):  # submitting it again gives the same result
-        result = await browser.get((await send(browser, _Form(page.text).fields)).headers["Location"])
+        result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
         assert "1 link created 1 link was skipped" in text_of(result)
         assert codes_in(result) == ["bee"]
     assert (await links.service.get(ADMIN, "ant")).title is None
-
-
-async def update_titles(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
-    [seen] = re.findall('name="titles" value="([^"]*)"', page.text)
-    return await send(browser, _Form(page.text).fields, titles=seen)
-
-
-async def test_titles_of_existing_links_are_updated_on_request(browser: httpx.AsyncClient, links: Links) -> None:
-    table = "url,code,title\n" + "".join(f"example.com/,{code},{{}}\n" for code in ("ant", "bee", "cat", "dog"))
-    await create(browser, _Form((await check(browser, table.format("Atn", "", "Cat", "Dog"))).text).fields)
-    page = await check(browser, table.format("Ant", "Bee", "Cat", "") + "example.com/,ANT,Again\nexample.com/,eel,Eel")
-    assert re.findall("Saved title: [A-Za-z]+|No title is saved", text_of(page)) == [
-        "Saved title: Atn",
-        "No title is saved",
-    ]
-    page = await update_titles(browser, page)
-    assert "Create 1 link 2 titles were updated." in text_of(page) and 'name="titles"' not in page.text
-    saved = await links.service.get_many(ADMIN, ["ant", "bee", "cat", "dog", "eel"])
-    assert {code: link.title for code, link in saved.items()} == {
-        "ant": "Ant",
-        "bee": "Bee",
-        "cat": "Cat",
-        "dog": "Dog",
-    }
-
-
-async def test_a_title_that_was_changed_after_the_preview_is_kept(browser: httpx.AsyncClient, links: Links) -> None:
-    await shorten(browser, "https://example.com/", code="ant")
-    page = await check(browser, "url,code,title\nexample.com/,ant,From the table")
-    await links.service.update(ADMIN, "ant", Change(title="From a colleague"), NO_HOSTS)
-    text = text_of(await update_titles(browser, page))
-    assert "No title was updated." in text and "Saved title: From a colleague" in text
-
-
-async def test_many_titles_are_shown_and_updated_in_steps(browser: httpx.AsyncClient, clock: Clock) -> None:
-    rows = "".join(f"example.com/,link{number},{{0}}\n" for number in range(MAX_NEW_TITLES + 5))
-    await create(browser, _Form((await check(browser, "url,code,title\n" + rows.format("Old"))).text).fields)
-    page = await check(browser, "url,code,title\n" + rows.format("New"))
-    clock.advance(minutes=1)
-    for count in (MAX_NEW_TITLES, 5):
-        assert text_of(page).count("Saved title: Old") == count
-        page = await update_titles(browser, page)
-        assert f"{count} titles were updated." in text_of(page)
-    assert "Saved title" not in text_of(page)
-    assert f"admin changed the titles of {MAX_NEW_TITLES + 5} links" in text_of(await browser.get("/ui/activity"))
-
-
-@pytest.mark.parametrize(("saved", "sent"), [("a\r\nb", "a\nb"), ("a\rb", "ab")])
-async def test_other_line_breaks_do_not_make_a_title_new(
-    browser: httpx.AsyncClient, links: Links, saved: str, sent: str
-) -> None:
-    await links.service.create(ADMIN, NewLink("https://example.com/", code="ant", title=saved), NO_HOSTS)
-    text = text_of(await check(browser, f'url,code,title\nexample.com/,ant,"{sent}"'))
-    assert "No new links" in text and "Saved title" not in text
-
-
-async def test_the_table_is_kept_if_titles_cannot_be_updated(
-    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async def fail(*_: object, **__: object) -> None:
-        raise StoreUnavailable("The database is not available.")
-
-    await shorten(browser, "https://example.com/", code="ant")
-    page = await check(browser, "url,code,title\nexample.com/,ant,Typed")
-    monkeypatch.setattr(LinkService, "update", fail)
-    page = await update_titles(browser, page)
-    assert "Nothing you typed is lost." in text_of(page) and ("title", "Typed") in _Form(page.text).fields
 
 
 async def test_a_table_with_only_existing_links_has_nothing_to_create(browser: httpx.AsyncClient) -> None:
@@ -249,9 +148,9 @@ async def test_rows_without_a_code_can_be_left_out_if_their_target_has_a_link(br
     assert "already have a short link: row 3" in text_of(page)
     assert text_of(page).count("Same target as /ant") == 1
     [positions] = re.findall('name="remove" value="([^"]*)"', page.text)
-    page = await send(browser, _Form(page.text).fields, remove=positions)
+    page = await send(browser, TableForm(page.text).fields, remove=positions)
     assert "Create 2 links No errors found." in text_of(page)
-    created = await create(browser, _Form(page.text).fields)
+    created = await create(browser, TableForm(page.text).fields)
     assert [link["url"] for link in created] == ["https://example.com/b", "https://example.com/a"]
     assert created[1]["code"] == "other"
 
@@ -259,18 +158,18 @@ async def test_rows_without_a_code_can_be_left_out_if_their_target_has_a_link(br
 async def test_a_duplicate_stays_marked_after_an_error_and_is_kept_once_edited(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/a", code="ant")
     page = await check(browser, "url\nno address\n" + "example.com/new\n" * 110 + "example.com/a")
-    page = await send(browser, _Form(page.text).fields)
+    page = await send(browser, TableForm(page.text).fields)
     assert "Same target as /ant" in text_of(page)
     page = await send(browser, corrected(page, "example.com/a", "example.com/b"), remove="111")
-    assert ("url", "example.com/b") in _Form(page.text).fields
+    assert ("url", "example.com/b") in TableForm(page.text).fields
 
 
 async def test_skipped_rows_are_not_among_the_rows_to_correct(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/a", code="ant")
     page = await check(browser, "url,code\nexample.com/a,ant\nexample.com/b,bee\nno address,cat")
     assert "Create only the 1 link without errors" in text_of(page)
-    rest = await send(browser, _Form(page.text).fields, valid="yes")
-    assert ("code", "ant") not in _Form(rest.text).fields
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    assert ("code", "ant") not in TableForm(rest.text).fields
     address = (await send(browser, corrected(rest, "no address", "example.com/c"))).headers["Location"]
     assert "2 links created 1 link was skipped" in text_of(await browser.get(address))
 
@@ -278,7 +177,7 @@ async def test_skipped_rows_are_not_among_the_rows_to_correct(browser: httpx.Asy
 @pytest.mark.parametrize("url", ["no address", ""])
 async def test_a_corrected_url_keeps_the_utm_parameters_of_its_row(browser: httpx.AsyncClient, url: str) -> None:
     page = await check(browser, f"url,utm_source\n{url},mail")
-    fields = dict(_Form(page.text).fields) | {"url": "example.com/a#top"}
+    fields = dict(TableForm(page.text).fields) | {"url": "example.com/a#top"}
     [link] = await create(browser, list(fields.items()))
     assert link["url"] == "https://example.com/a?utm_source=mail#top"
 
@@ -290,7 +189,7 @@ async def test_the_campaign_of_all_rows_is_suggested_as_a_tag(
     browser: httpx.AsyncClient, second_row: str, tag: str
 ) -> None:
     page = await check(browser, f"url,utm_campaign,tags\nexample.com/a,Winter Sale,\nexample.com/b,{second_row}")
-    assert ("added_tags", tag) in _Form(page.text).fields
+    assert ("added_tags", tag) in TableForm(page.text).fields
 
 
 async def test_a_row_with_only_utm_parameters_has_an_error(browser: httpx.AsyncClient) -> None:
@@ -301,7 +200,7 @@ async def test_a_row_with_only_utm_parameters_has_an_error(browser: httpx.AsyncC
 
 async def test_utm_parameters_are_kept_in_rows_that_are_corrected_later(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,utm_source\nexample.com/a,mail\nno address,poster")
-    rest = await send(browser, _Form(page.text).fields, valid="yes")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
     _, link = await create(browser, corrected(rest, "no address", "example.com/b"))
     assert link["url"] == "https://example.com/b?utm_source=poster"
 
@@ -309,11 +208,11 @@ async def test_utm_parameters_are_kept_in_rows_that_are_corrected_later(browser:
 async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code\nhttps://example.com/,cat\nno address,dog")
     assert "Create only the 1 link without errors" in text_of(page)
-    rest = await send(browser, _Form(page.text).fields, valid="yes")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
     assert "Remaining links The other links were created." in text_of(rest)
     [created] = re.findall('href="(/ui/import/[^"]*)"', rest.text)
     assert codes_in(await browser.get(created)) == ["cat"]
-    assert ("code", "cat") not in _Form(rest.text).fields
+    assert ("code", "cat") not in TableForm(rest.text).fields
     others = await send(browser, corrected(rest, "no address", "https://example.com/"))
     assert codes_in(await browser.get(others.headers["Location"])) == ["cat", "dog"]
 
@@ -328,19 +227,19 @@ async def test_people_choose_how_unknown_columns_are_used(browser: httpx.AsyncCl
     table = "Website,Budget,Titel,Campaign\nhttps://example.com/,100,Sale,Spring"
     page = await check(browser, table)
     assert "Budget not used" in text_of(page)
-    assert ("tags", "Spring") in _Form(page.text).fields
-    assert ("title", "") in _Form(page.text).fields
+    assert ("tags", "Spring") in TableForm(page.text).fields
+    assert ("title", "") in TableForm(page.text).fields
     [position] = re.findall(r'<label for="column-(\d)">Titel<', page.text)
     page = await send(browser, [*corrected(page, "Spring", "Summer"), (f"column-{position}", "title")], check="yes")
-    assert ("tags", "Summer") in _Form(page.text).fields
-    assert ("title", "Sale") in _Form(page.text).fields
+    assert ("tags", "Summer") in TableForm(page.text).fields
+    assert ("title", "Sale") in TableForm(page.text).fields
     assert re.findall(r'<label for="column-\d">(\w+)<', page.text) == ["Budget"]
 
 
 async def test_chosen_columns_are_used_when_the_links_are_created(browser: httpx.AsyncClient) -> None:
     page = await check(browser, 'url,tags,Store,Channel,City\nhttps://example.com/,sale,"A, ""B""",poster,Bonn')
     choices = [("column-0", "title"), ("column-1", "utm_medium"), ("column-2", "tags")]
-    created = await send(browser, [*_Form(page.text).fields, *choices])
+    created = await send(browser, [*TableForm(page.text).fields, *choices])
     exported = await browser.get(created.headers["Location"] + "?csv")
     assert 'https://example.com/?utm_medium=poster,"A, ""B""",0,,"bonn,sale"' in exported.text
 
@@ -353,15 +252,15 @@ async def test_a_name_beside_a_title_can_be_the_code(
     browser: httpx.AsyncClient, names: str, name: str, code: str
 ) -> None:
     page = await check(browser, f"url,{names}\nhttps://example.com/,{name},dog")
-    assert ("code", code) in _Form(page.text).fields
+    assert ("code", code) in TableForm(page.text).fields
 
 
 async def test_unknown_columns_are_kept_while_errors_are_corrected(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,Store\nhttps://example.com/,Bonn\nno address,Ulm")
-    rest = await send(browser, _Form(page.text).fields, valid="yes")
-    assert "no address\t\t\t\tUlm" in (await send(browser, _Form(rest.text).fields, back="yes")).text
-    chosen = await send(browser, [*_Form(rest.text).fields, ("column-0", "title")])
-    assert ("title", "Ulm") in _Form(chosen.text).fields
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    assert "no address\t\t\t\tUlm" in (await send(browser, TableForm(rest.text).fields, back="yes")).text
+    chosen = await send(browser, [*TableForm(rest.text).fields, ("column-0", "title")])
+    assert ("title", "Ulm") in TableForm(chosen.text).fields
 
 
 @pytest.mark.parametrize(
@@ -390,7 +289,7 @@ async def test_a_checked_table_can_be_changed_as_text_again(browser: httpx.Async
     typed = re.search(r"<textarea[^>]*>\n(.*)</textarea>", back.text, re.DOTALL)
     assert typed is not None
     again = await check(browser, html.unescape(typed[1]))
-    assert _Form(again.text).fields[1:] == corrected(page, "An ant", "Two ants")[1:]
+    assert TableForm(again.text).fields[1:] == corrected(page, "An ant", "Two ants")[1:]
 
 
 async def test_a_file_that_is_too_large_is_refused_with_advice(browser: httpx.AsyncClient) -> None:
@@ -401,7 +300,7 @@ async def test_a_file_that_is_too_large_is_refused_with_advice(browser: httpx.As
 async def test_the_table_is_kept_while_the_database_does_not_answer(
     browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    fields = _Form((await check(browser, TABLE)).text).fields
+    fields = TableForm((await check(browser, TABLE)).text).fields
 
     async def fail(*_: object) -> None:
         raise StoreUnavailable("The database does not answer.")
@@ -410,12 +309,12 @@ async def test_the_table_is_kept_while_the_database_does_not_answer(
         patch.setattr(LinkService, "create_many", fail)
         page = await send(browser, fields)
     assert "The database does not answer. Nothing you typed is lost." in text_of(page)
-    assert _Form(page.text).fields == fields
+    assert TableForm(page.text).fields == fields
     assert (await send(browser, fields)).status_code == 303
 
 
 async def test_new_links_can_be_downloaded_and_their_qr_codes_printed(browser: httpx.AsyncClient) -> None:
-    address = (await send(browser, _Form((await check(browser, TABLE)).text).fields)).headers["Location"]
+    address = (await send(browser, TableForm((await check(browser, TABLE)).text).fields)).headers["Location"]
     table = (await browser.get(f"{address}?csv")).text.splitlines()
     assert table[0].startswith("\ufeffcode,short_url,url,title")
     assert table[1].startswith("ant,http://s.example/ant,https://example.com/a,An ant")
@@ -448,15 +347,15 @@ async def test_a_long_table_is_created_in_parts_and_stops_at_an_error(browser: h
     rows = [f"{url},Store {n}" for n, url in enumerate(LONG_URLS)]
     page = await check(browser, "\n".join(["url,Store", *rows]).replace(LONG_URLS[1_500], "no address"))
     assert "Create 2,100 links" in text_of(page)
-    page = await send(browser, [*_Form(page.text).fields, ("column-0", "title")])
+    page = await send(browser, [*TableForm(page.text).fields, ("column-0", "title")])
     assert "1,000 of 2,100 done" in text_of(page)
-    page = await send(browser, _Form(page.text).fields)
+    page = await send(browser, TableForm(page.text).fields)
     assert "1 link cannot be created yet: row 1,502." in text_of(page)
     fields = corrected(page, "no address", LONG_URLS[1_500])
     for _ in range(2):  # submitting a part again creates nothing twice
         page = await send(browser, fields)
         assert "2,000 of 2,100 done" in text_of(page)
-    address = (await send(browser, _Form(page.text).fields)).headers["Location"]
+    address = (await send(browser, TableForm(page.text).fields)).headers["Location"]
     result = text_of(await browser.get(address))
     assert "2,100 links created" in result
     assert "only the first 1,000 QR codes" in result
@@ -468,11 +367,11 @@ async def test_a_long_table_is_created_in_parts_and_stops_at_an_error(browser: h
 async def test_a_long_table_can_be_imported_twice(browser: httpx.AsyncClient) -> None:
     table = "url,code\n" + "".join(f"example.com/{number},link-{number}\n" for number in range(1_001))
     for result in ("1,001 links created", "0 links created 1,001 links were skipped"):
-        progress = await send(browser, _Form((await check(browser, table)).text).fields)
-        address = (await send(browser, _Form(progress.text).fields)).headers["Location"]
+        progress = await send(browser, TableForm((await check(browser, table)).text).fields)
+        address = (await send(browser, TableForm(progress.text).fields)).headers["Location"]
         assert result in text_of(await browser.get(address))
-    progress = await send(browser, _Form((await check(browser, table + "no address,")).text).fields)
-    stopped = text_of(await send(browser, _Form(progress.text).fields))
+    progress = await send(browser, TableForm((await check(browser, table + "no address,")).text).fields)
+    stopped = text_of(await send(browser, TableForm(progress.text).fields))
     assert "1 link cannot be created yet" in stopped and "were created" not in stopped
 
 
@@ -480,7 +379,7 @@ async def test_the_result_of_a_long_table_loads_only_the_links_that_it_shows(
     browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     checked = await check(browser, "url\n" + "".join(f"example.com/{number}\n" for number in range(130)))
-    address = (await send(browser, _Form(checked.text).fields)).headers["Location"]
+    address = (await send(browser, TableForm(checked.text).fields)).headers["Location"]
     monkeypatch.setattr("urlshortener.web.dashboard.imports.PART_ROWS", 120)
     find_created, loaded = LinkService.find_created, []
 
@@ -503,10 +402,10 @@ async def test_the_result_of_a_long_table_loads_only_the_links_that_it_shows(
 async def test_the_errors_of_a_long_table_can_be_left_for_the_end(browser: httpx.AsyncClient) -> None:
     urls = ["first error", *LONG_URLS[:1_100], "second error"]
     page = await check(browser, "\n".join(["url", *urls]))
-    page = await send(browser, _Form(page.text).fields, valid="yes")
+    page = await send(browser, TableForm(page.text).fields, valid="yes")
     assert "1,000 of 1,102 done" in text_of(page)
-    page = await send(browser, _Form(page.text).fields)
-    assert [text for name, text in _Form(page.text).fields if name == "url"] == ["first error", "second error"]
+    page = await send(browser, TableForm(page.text).fields)
+    assert [text for name, text in TableForm(page.text).fields if name == "url"] == ["first error", "second error"]
     [created] = re.findall('href="(/ui/import/[^"]*)"', page.text)
     assert await urls_in(browser, created) == LONG_URLS[:1_100]
 
@@ -515,11 +414,11 @@ async def test_more_errors_than_fit_in_a_part_can_be_left_for_the_end(browser: h
     wrong = [f"error {n}" for n in range(1_100)]
     rows = [f"{url},Store {n}" for n, url in enumerate([*wrong, *LONG_URLS[:3]])]
     page = await check(browser, "\n".join(["url,Store", *rows]))
-    page = await send(browser, _Form(page.text).fields, valid="yes")
-    page = await send(browser, _Form(page.text).fields)
+    page = await send(browser, TableForm(page.text).fields, valid="yes")
+    page = await send(browser, TableForm(page.text).fields)
     [created] = re.findall('href="(/ui/import/[^"]*)"', page.text)
     assert await urls_in(browser, created) == LONG_URLS[:3]
-    text = (await send(browser, _Form(page.text).fields, back="yes")).text
+    text = (await send(browser, TableForm(page.text).fields, back="yes")).text
     assert re.findall(r"(error \d+)\t+(Store \d+)", text) == [(url, f"Store {n}") for n, url in enumerate(wrong)]
 
 
@@ -527,16 +426,16 @@ async def test_submitting_a_part_again_after_a_correction_does_not_repeat_later_
     browser: httpx.AsyncClient,
 ) -> None:
     checked = await check(browser, "\n".join(["url", "no address", *LONG_URLS[1:1_002]]))
-    for fields in (_Form(checked.text).fields, corrected(checked, "no address", LONG_URLS[0])):
+    for fields in (TableForm(checked.text).fields, corrected(checked, "no address", LONG_URLS[0])):
         page = await send(browser, fields, valid="yes")
-        page = await send(browser, _Form(page.text).fields)
+        page = await send(browser, TableForm(page.text).fields)
     assert await urls_in(browser, page.headers["Location"]) == LONG_URLS[:1_002]
 
 
 async def test_an_import_ends_if_only_empty_rows_are_left(browser: httpx.AsyncClient) -> None:
     rows = [f"{n},{url}" for n, url in enumerate([*LONG_URLS[:2], *[""] * 1_000])]
     page = await check(browser, "\n".join(["Position,url", *rows]))
-    created = await send(browser, _Form(page.text).fields)
+    created = await send(browser, TableForm(page.text).fields)
     assert await urls_in(browser, created.headers["Location"]) == LONG_URLS[:2]
 
 
@@ -552,12 +451,12 @@ async def test_a_long_table_waits_for_the_limit_on_new_links(
         raise TooManyRequests(42)
 
     page = await check(browser, "\n".join(["url", *LONG_URLS[:1_001]]))
-    page = await send(browser, _Form(page.text).fields)
+    page = await send(browser, TableForm(page.text).fields)
     with monkeypatch.context() as patch:
         patch.setattr(RequestLimits, "count_new_links", refuse)
-        page = await send(browser, _Form(page.text).fields)
+        page = await send(browser, TableForm(page.text).fields)
     assert 'hx-trigger="load delay:42s' in page.text
-    address = (await send(browser, _Form(page.text).fields)).headers["Location"]
+    address = (await send(browser, TableForm(page.text).fields)).headers["Location"]
     assert await urls_in(browser, address) == LONG_URLS[:1_001]
 
 
@@ -581,8 +480,8 @@ async def test_campaign_columns_are_added_to_the_url(browser: httpx.AsyncClient)
     table = "url,UTM Source,Promotion,Tags\nhttps://example.com/a,poster,spring,print\n"
     checked = await check(browser, table)
     assert re.findall(r'<label for="column-\d">(\w+)<', checked.text) == ["Promotion"]
-    chosen = await send(browser, [*_Form(checked.text).fields, ("column-0", "utm_campaign")], check="yes")
-    [link] = await create(browser, _Form(chosen.text).fields)
+    chosen = await send(browser, [*TableForm(checked.text).fields, ("column-0", "utm_campaign")], check="yes")
+    [link] = await create(browser, TableForm(chosen.text).fields)
     assert link["url"] == "https://example.com/a?utm_source=poster&utm_campaign=spring"
     assert link["tags"] == "print"
 
@@ -602,14 +501,14 @@ async def test_an_ambiguous_name_is_a_campaign_column_only_if_there_is_another_o
     browser: httpx.AsyncClient, names: str, query: str, tags: str
 ) -> None:
     page = await check(browser, f"url,{names}\nhttps://example.com/,a,b")
-    [link] = await create(browser, _Form(page.text).fields)
+    [link] = await create(browser, TableForm(page.text).fields)
     assert (link["url"], link["tags"]) == (f"https://example.com/{query}", tags)
 
 
 @pytest.mark.parametrize("names", ["Start,End", "Start date,end_date", "First day,Valid until"])
 async def test_dates_can_have_the_labels_of_the_page(browser: httpx.AsyncClient, names: str) -> None:
     page = await check(browser, f"url,{names}\nhttps://example.com/,2030-01-01,2030-02-01")
-    assert {("starts_at", "2030-01-01"), ("expires_at", "2030-02-01")} <= set(_Form(page.text).fields)
+    assert {("starts_at", "2030-01-01"), ("expires_at", "2030-02-01")} <= set(TableForm(page.text).fields)
 
 
 @pytest.mark.parametrize(
@@ -619,7 +518,7 @@ async def test_a_source_column_is_not_added_if_it_has_paths_or_the_url_has_a_sou
     browser: httpx.AsyncClient, source: str, url: str
 ) -> None:
     page = await check(browser, f"Source,Destination,Campaign\n{source},{url},")
-    [link] = await create(browser, _Form(page.text).fields)
+    [link] = await create(browser, TableForm(page.text).fields)
     assert link["url"] == url
 
 
@@ -629,12 +528,12 @@ async def test_columns_can_have_the_names_that_the_page_shows(
 ) -> None:
     browser.headers["Accept-Language"] = language
     page = await check(browser, f"{names}\nhttps://example.com/,Sale,spring")
-    assert {("title", "Sale"), ("tags", "spring")} <= set(_Form(page.text).fields)
+    assert {("title", "Sale"), ("tags", "spring")} <= set(TableForm(page.text).fields)
 
 
 async def test_the_new_short_links_can_be_copied_with_or_without_their_titles(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code,title\nexample.com/a,ant,\nexample.com/b,bee,=1+1\n")
-    result = await browser.get((await send(browser, _Form(page.text).fields)).headers["Location"])
+    result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
     assert re.findall(r'data-copy="([^"]*)" hidden>(Copy [^<]+)', result.text) == [
         ("http://s.example/ant\nhttp://s.example/bee", "Copy all short links"),
         ("\thttp://s.example/ant\r\n&#39;=1+1\thttp://s.example/bee", "Copy titles and short links"),
