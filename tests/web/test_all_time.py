@@ -44,7 +44,7 @@ async def test_it_has_a_graph_and_breakdowns(
         await archive.clean_up(clock.at.date(), RETENTION)
     page = await browser.get(ALL_TIME)
     assert figures(page)["Clicks by people"] == "10" and "Previous period" not in figures(page)
-    assert "/cat6 /dog4" in text_of(page) and "Google6" in text_of(page)
+    assert "/cat6 60% /dog4 40%" in text_of(page) and "Google6" in text_of(page)
     assert await clicks_by_month(browser) == MONTHS
     assert figures(await browser.get(f"{ALL_TIME}&source=Bing"))["Clicks by people"] == "3"
     await browser.post("/ui/links/cat", data={"delete": "yes"})
