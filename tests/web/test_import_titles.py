@@ -14,12 +14,17 @@ from urlshortener.links.link import Change
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
+from urlshortener.web.dashboard.import_table import PART_ROWS
 from urlshortener.web.dashboard.import_titles import MAX_NEW_TITLES
 
 
+def previewed_titles(page: httpx.Response) -> str:
+    [keys] = re.findall('name="titles" value="([^"]*)"', page.text)
+    return str(keys)
+
+
 async def update_titles(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
-    [seen] = re.findall('name="titles" value="([^"]*)"', page.text)
-    return await send(browser, TableForm(page.text).fields, titles=seen)
+    return await send(browser, TableForm(page.text).fields, titles=previewed_titles(page))
 
 
 async def test_titles_of_existing_links_are_updated_on_request(browser: httpx.AsyncClient, links: Links) -> None:
@@ -46,7 +51,29 @@ async def test_a_title_that_was_changed_after_the_preview_is_kept(browser: httpx
     page = await check(browser, "url,code,title\nexample.com/,ant,From the table")
     await links.service.update(ADMIN, "ant", Change(title="From a colleague"), NO_HOSTS)
     text = text_of(await update_titles(browser, page))
-    assert "No title was updated." in text and "Saved title: From a colleague" in text
+    assert "No titles were updated. 1 link has changed" in text and "Saved title: From a colleague" in text
+
+
+async def test_a_conflict_is_reported_if_other_titles_were_updated(browser: httpx.AsyncClient, links: Links) -> None:
+    for code in ("ant", "bee"):
+        await shorten(browser, "https://example.com/", code=code)
+    page = await check(browser, "url,code,title\nexample.com/,ant,Ant\nexample.com/,bee,Bee")
+    await links.service.update(ADMIN, "bee", Change(title="From a colleague"), NO_HOSTS)
+    assert "1 title was updated. 1 link has changed since the preview" in text_of(await update_titles(browser, page))
+
+
+async def test_an_invalid_title_is_not_reported_as_a_conflict(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="ant")
+    page = await check(browser, "url,code,title\nexample.com/,ant,Typed")
+    fields = [(name, "x" * 600 if name == "title" else value) for name, value in TableForm(page.text).fields]
+    text = text_of(await send(browser, fields, titles=previewed_titles(page)))
+    assert "No titles were updated." in text and "1 row has an error." in text and "since the preview" not in text
+
+
+async def test_a_long_table_says_that_later_titles_are_not_compared(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="ant")
+    page = await check(browser, "url,code,title\n" + "example.org/,,\n" * PART_ROWS + "example.com/,ant,New")
+    assert "compared only in the first 1,000 rows" in text_of(page)
 
 
 async def test_many_titles_are_shown_and_updated_in_steps(browser: httpx.AsyncClient, clock: Clock) -> None:

@@ -1,4 +1,4 @@
-"""The history of people, API keys and the brand: who has changed them, and when."""
+"""The history of people, API keys and the brand: who changed them, and when."""
 
 import dataclasses
 from collections.abc import Sequence

@@ -185,7 +185,7 @@ class ActivityPage:
 
 
 def _needs_history(entry: ActivityEntry, links: Mapping[str, Link]) -> bool:
-    """Whether a combined row needs the history, to follow renamed tags or to see if a new link kept its target."""
+    """Return whether a combined row needs the history to follow renamed tags or to find the original target."""
     if entry.change.fields:
         return "tags" in entry.change.fields
     return entry.code in links and links[entry.code].version > 1

@@ -53,7 +53,7 @@ _ACCOUNT_ACTIONS: Mapping[str, Message] = {
     Action.ROLE_CHANGED: Message("changed the role of %(account)s to %(role)s"),
     Action.REMOVED: Message("removed %(account)s"),
     Action.BRAND_CHANGED: Message("changed the branding"),
-    Action.BRAND_REMOVED: Message("removed the saved branding"),
+    Action.BRAND_REMOVED: Message("reset the branding"),
 }
 
 

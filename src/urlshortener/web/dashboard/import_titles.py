@@ -28,6 +28,13 @@ class NewTitle(NamedTuple):
         return f"{self.link.id.hex}:{self.link.version}"
 
 
+class TitleResult(NamedTuple):
+    """What happened to the previewed titles."""
+
+    saved: int
+    conflicts: int  # links that have changed since the preview, and therefore keep their titles
+
+
 async def find_new_titles(
     links: LinkService, principal: Principal, rows: Mapping[int, NewLink], existing: Mapping[int, str]
 ) -> Mapping[int, NewTitle]:
@@ -44,12 +51,12 @@ async def find_new_titles(
     different = (
         (position, NewTitle(saved[code], title))
         for code, (position, title) in first_rows.items()
-        if code in saved and _on_one_line(saved[code].title or "") != _on_one_line(title)
+        if code in saved and _without_line_breaks(saved[code].title or "") != _without_line_breaks(title)
     )
     return dict(islice(different, MAX_NEW_TITLES))
 
 
-def _on_one_line(title: str) -> str:
+def _without_line_breaks(title: str) -> str:
     """Remove line breaks, because browsers change them in a form."""
     return title.replace("\r", "").replace("\n", "")
 
@@ -60,17 +67,19 @@ async def save_titles(
     titles: Iterable[NewTitle],
     previewed: Collection[str],
     own_hosts: OwnHosts,
-) -> int:
-    """Save the titles whose `version_key` is in `previewed`, and return how many were saved.
+) -> TitleResult:
+    """Save the titles whose `version_key` is in `previewed`.
 
     A link that has changed since the preview keeps its title. After Unavailable, the call can be repeated.
     """
+    previewed_ids = {key.partition(":")[0] for key in previewed}
+    requested = [new for new in titles if new.link.id.hex in previewed_ids]
     saved = 0
-    for new in titles:
+    for new in requested:
         if new.version_key in previewed:
             with suppress(LinkChanged, NotFound):
                 await links.update(
                     principal, new.link.code, Change(title=new.title), own_hosts, version=new.link.version
                 )
                 saved += 1
-    return saved
+    return TitleResult(saved, len(requested) - saved)

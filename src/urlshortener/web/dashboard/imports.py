@@ -24,7 +24,7 @@ from urlshortener.errors import (
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
-from urlshortener.messages import Message, plural
+from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
@@ -38,7 +38,7 @@ from urlshortener.web.dashboard.import_table import (
     PART_ROWS,
     LinkTable,
 )
-from urlshortener.web.dashboard.import_titles import MAX_NEW_TITLES, NewTitle, find_new_titles, save_titles
+from urlshortener.web.dashboard.import_titles import MAX_NEW_TITLES, NewTitle, TitleResult, find_new_titles, save_titles
 from urlshortener.web.dashboard.link_counts import ExportedClicks
 from urlshortener.web.dashboard.link_form import as_tag, error_messages, taken_code_error
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
@@ -143,14 +143,14 @@ class ImportPages:
         state: _Import,
         errors: Mapping[int, InvalidRequest],
         *,
-        message: str = "",
+        updated: TitleResult | None = None,
     ) -> Response:
         """Show a table with its errors, its duplicates and the titles that differ from those of existing links."""
         new, _ = await _read_rows(request, table)
         found = await self._find_duplicates(request, principal, new)
         duplicates = {position: code for position, code in found.items() if position not in errors}
         titles = await find_new_titles(self._links, principal, new, _existing_codes(errors))
-        return await _table_page(table, state, errors, duplicates=duplicates, new_titles=titles, message=message)
+        return await _table_page(table, state, errors, duplicates=duplicates, new_titles=titles, updated=updated)
 
     async def _update_titles(
         self, request: Request, principal: Principal, table: LinkTable, state: _Import, previewed: Collection[str]
@@ -160,11 +160,8 @@ class ImportPages:
         errors = await self._check(request, principal, table)
         titles = await find_new_titles(self._links, principal, new, _existing_codes(errors))
         own_hosts = self._public_url.own_hosts(request.scope)
-        count = await save_titles(self._links, principal, titles.values(), previewed, own_hosts)
-        message = plural("%(num)s title was updated.", "%(num)s titles were updated.", count)
-        if not count:
-            message = Message("No title was updated. If a link has changed since the preview, it keeps its title.")
-        return await self._preview(request, principal, table, state, errors, message=message)
+        updated = await save_titles(self._links, principal, titles.values(), previewed, own_hosts)
+        return await self._preview(request, principal, table, state, errors, updated=updated)
 
     async def _find_duplicates(
         self, request: Request, principal: Principal, new: Mapping[int, NewLink]
@@ -378,7 +375,7 @@ async def _table_page(
     *,
     duplicates: Mapping[int, str] | None = None,
     new_titles: Mapping[int, NewTitle] | None = None,
-    message: str = "",
+    updated: TitleResult | None = None,
 ) -> Response:
     """Show the first part of a table. `duplicates` has the codes of links with the same target as a row."""
     messages = {
@@ -394,7 +391,7 @@ async def _table_page(
         existing=_existing_codes(errors),
         new_titles=new_titles or {},
         max_new_titles=MAX_NEW_TITLES,
-        message=message,
+        updated=updated,
         count=await asyncio.to_thread(sum, map(any, table.rows)),
         shown=_SHOWN_ROWS,
         labels=COLUMNS,
