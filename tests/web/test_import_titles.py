@@ -7,7 +7,7 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.imports import TableForm, check, create, send
-from tests.web.pages import shorten, text_of
+from tests.web.pages import follow, shorten, text_of
 from tests.web.undo import NO_HOSTS
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links.link import Change
@@ -44,6 +44,15 @@ async def test_titles_of_existing_links_are_updated_on_request(browser: httpx.As
         "cat": "Cat",
         "dog": "Dog",
     }
+
+
+async def test_the_import_ends_when_the_last_title_is_updated(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="ant")
+    page = await check(browser, "url,code,title\nexample.com/,ant,Corrected")
+    assert "<h1>Update 1 title</h1>" in page.text
+    page = await update_titles(browser, page)
+    assert "Import finished 1 title was updated." in text_of(page) and 'action="/ui/import"' not in page.text
+    assert "Corrected" in text_of(await browser.get(follow(page, "Show the changed links")))
 
 
 async def test_a_title_that_was_changed_after_the_preview_is_kept(browser: httpx.AsyncClient, links: Links) -> None:
