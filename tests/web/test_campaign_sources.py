@@ -119,7 +119,7 @@ async def test_a_large_tag_has_totals_that_include_clicks_too_old_for_a_period(
     table = await browser.get(follow(page, "Clicks by campaign source"))
     assert table.text.split() == ["\ufeffutm_source,clicks", "radio,4", "mail,2", "tv,0"]
     table = await browser.get(follow(page, "Clicks by link"))
-    assert table.text.split()[1] == "link2,,https://example.com/?utm_source=radio,sale,4"
+    assert table.text.split()[1] == "link2,,https://example.com/?utm_source=radio,sale,4,"
 
 
 async def test_the_page_of_a_campaign_leads_to_its_links_without_the_tag(

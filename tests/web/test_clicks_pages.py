@@ -462,10 +462,10 @@ async def test_clicks_can_be_downloaded_by_link_and_day(
     rows = await download_by_link(campaign, path)
     assert [row["code"] for row in rows] == codes
     dog = {"code": "dog", "title": "The dog", "url": "https://example.com/", "tags": "pets,spring sale"}
-    assert rows[-2] == {**dog, "clicks": "5", "2026-11-22": "2", "2026-11-23": "3"}
+    assert rows[-2] == {**dog, "clicks": "5", "previous_clicks": "4", "2026-11-22": "2", "2026-11-23": "3"}
     assert str(sum(int(row["clicks"]) for row in rows)) == figures(await campaign.get(path))["Clicks by people"]
     filtered = await download_by_link(campaign, f"{path}&source=QR+code")
-    assert filtered == [{**dog, "clicks": "1", "2026-11-22": "0", "2026-11-23": "1"}]
+    assert filtered == [{**dog, "clicks": "1", "previous_clicks": "", "2026-11-22": "0", "2026-11-23": "1"}]
 
 
 async def test_the_download_by_link_has_a_column_for_each_merged_month(

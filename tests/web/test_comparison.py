@@ -1,7 +1,9 @@
 """The page that compares the clicks on several links."""
 
+import csv
 import html
 import re
+from collections import Counter
 from dataclasses import replace
 from datetime import date, datetime, timedelta
 from urllib.parse import urlencode
@@ -14,7 +16,9 @@ from tests.web.pages import change, figures, follow, shorten, sign_in, text_of
 from urlshortener.accounts.people import People
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.calendar import Calendar
-from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.day_archive import DayArchive, may_be_archived
+from urlshortener.analytics.day_record import BOTS, CLICKS, quarter_hour_keys
+from urlshortener.analytics.repository import LinkCounts
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import Role
@@ -67,6 +71,42 @@ async def test_each_link_has_its_own_daily_clicks_without_bots(browser: httpx.As
     assert "/dog4 57% /cat3 43%" in text_of(page)
     assert figures(page) == {"Clicks by people": "7", "/cat": "3", "/dog": "4"}
     assert "still being counted" in page.text
+
+
+@pytest.mark.parametrize(
+    ("period", "days_ago", "row"),
+    [
+        ("period=today", 1, "/dog4 was 20 -80%"),
+        ("period=7d", 7, "/dog4 was 20"),  # the first half of that period has no clicks
+        ("period=30d", 30, "/dog4 was 20"),
+        ("from=2026-11-22&to=2026-11-22", 2, "/dog0 was 25 -100%"),
+    ],
+)
+async def test_each_link_is_compared_with_the_same_part_of_the_previous_period(
+    browser: httpx.AsyncClient,
+    stats: SqliteAnalytics,
+    archive: DayArchive,
+    clock: Clock,
+    *,
+    period: str,
+    days_ago: int,
+    row: str,
+) -> None:
+    # People clicked 20 times at 9:00 and 5 times at 11:00. A bot clicked at 9:00. It is 10:00 now.
+    day = day_number(clock.at.date()) - days_ago
+    early, late = 96 * day + 36, 96 * day + 44
+    keys = [*quarter_hour_keys(early, day, is_bot=False) * 20, *quarter_hour_keys(early, day, is_bot=True)]
+    record = Counter([*keys, *quarter_hour_keys(late, day, is_bot=False) * 5])
+    records = {CLICKS: 26, BOTS: 1, **record}
+    if may_be_archived(day, day + days_ago):
+        await archive.save(day, {"dog": records})
+    else:
+        await stats.load([LinkCounts("dog", None, {day: records})])
+    page = await browser.get(f"{CAT_AND_DOG}&{period}")
+    assert row in text_of(page)
+    previous = figures(await browser.get(f"/ui/links/dog?{period}"))["Previous period"]
+    file = (await browser.get(f"{CAT_AND_DOG}&{period}&csv=links")).text.removeprefix("\ufeff")
+    assert {each["code"]: each["previous_clicks"] for each in csv.DictReader(file.splitlines())}["dog"] == previous
 
 
 async def test_a_single_day_is_shown_by_hour(browser: httpx.AsyncClient, clock: Clock) -> None:
@@ -132,9 +172,9 @@ async def test_deleted_and_unknown_links_are_left_out(browser: httpx.AsyncClient
 async def test_the_file_also_has_the_links_without_clicks(browser: httpx.AsyncClient) -> None:
     page = await browser.get("/ui/clicks/compare?code=eel&code=cat&from=2026-11-10&to=2026-11-11")
     assert (await browser.get(follow(page, "Clicks by link and day"))).text.split() == [
-        "\ufeffcode,title,url,tags,clicks,2026-11-10,2026-11-11",
-        "cat,cat,https://example.com/,pets,2,2,0",
-        "eel,eel,https://example.com/,pets,0,0,0",
+        "\ufeffcode,title,url,tags,clicks,previous_clicks,2026-11-10,2026-11-11",
+        "cat,cat,https://example.com/,pets,2,0,2,0",
+        "eel,eel,https://example.com/,pets,0,0,0,0",
     ]
 
 

@@ -352,12 +352,41 @@ class AnalyticsService:
         """
         buckets = make_buckets(interval, *self.calendar.times(period), self.calendar.zone)
         series = await self._count_people(code, interval, buckets, buckets.end)
-        if before is None or start_of_day(before.start, self.calendar.zone) < self.calendar.first_series_time:
+        if before is None or not self._has_quarter_hours(before):
             return Series(series)
         earlier = make_buckets(interval, *self.calendar.times(before), self.calendar.zone)
-        elapsed = self.calendar.now() - buckets.start
-        end = earlier.end if buckets.end <= self.calendar.now() else min(earlier.end, earlier.start + elapsed)
+        end = self._end_of_comparison(period, before)
         return Series(series, [count for _, count in await self._count_people(code, interval, earlier, end)])
+
+    async def previous_clicks(
+        self, codes: Collection[str], period: Period, before: Period | None
+    ) -> Mapping[str, Sequence[int]]:
+        """Return the clicks by people on each day of `before`, by code. The result is empty if they are not known.
+
+        If `period` has not ended, only the same part of `before` is counted. Clicks that were counted by versions
+        without day records are not included.
+        """
+        if before is None or before.start < self.calendar.first_single_day or not self._has_quarter_hours(before):
+            return {}
+        days, end = before.day_numbers, self._end_of_comparison(period, before)
+        found = await self._reader.daily_clicks(codes, days)
+        clicks = {code: _daily_people(found.get(code, {}), days) for code in codes}
+        if end < start_of_day(before.end, self.calendar.zone):
+            wanted = quarter_hours_between(start_of_day(before.last_day, self.calendar.zone), end)
+            clicked = [code for code in codes if clicks[code][-1]]
+            counts = await self._reader.clicks_in_quarter_hours(clicked, wanted)
+            for code in clicked:
+                clicks[code][-1] = counts[code]
+        return clicks
+
+    def _has_quarter_hours(self, period: Period) -> bool:
+        return start_of_day(period.start, self.calendar.zone) >= self.calendar.first_series_time
+
+    def _end_of_comparison(self, period: Period, before: Period) -> datetime:
+        """Return the time in `before` that corresponds to now, or the end of `before` if `period` has ended."""
+        (start, end), (earlier_start, earlier_end) = self.calendar.times(period), self.calendar.times(before)
+        now = self.calendar.now()
+        return earlier_end if end <= now else min(earlier_end, earlier_start + (now - start))
 
     async def daily_people_series(self, codes: Sequence[str], period: Period) -> Mapping[str, Series]:
         """Return the clicks by people on each day, by code. The period must not include merged months.
@@ -367,12 +396,9 @@ class AnalyticsService:
         found = await self._reader.daily_clicks(codes, period.day_numbers)
         starts = make_buckets("day", *self.calendar.times(period), self.calendar.zone).starts
         days = [day_number(start.astimezone(self.calendar.zone).date()) for start in starts]
-
-        def series(by_day: Mapping[int, DayClicks]) -> Series:
-            counts = (by_day.get(day, NO_CLICKS) for day in days)
-            return Series([(start, day.clicks - day.bots) for start, day in zip(starts, counts, strict=True)])
-
-        return {code: series(found.get(code, {})) for code in codes}
+        return {
+            code: Series(list(zip(starts, _daily_people(found.get(code, {}), days), strict=True))) for code in codes
+        }
 
     async def _count_people(
         self, code: str | LinkGroup, interval: Interval, buckets: Buckets, end: datetime
@@ -399,6 +425,11 @@ class AnalyticsService:
             return Series(sum_by_bucket(counts, buckets))
         previous = [count for _, count in sum_by_bucket(counts, before)]
         return Series(sum_by_bucket(counts, buckets), previous[-len(buckets.starts) :])
+
+
+def _daily_people(by_day: Mapping[int, DayClicks], days: Iterable[int]) -> list[int]:
+    counts = (by_day.get(day, NO_CLICKS) for day in days)
+    return [day.clicks - day.bots for day in counts]
 
 
 def _not_found() -> NotFound:

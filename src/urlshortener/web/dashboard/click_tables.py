@@ -27,6 +27,7 @@ class ClickedLink(NamedTuple):
     link: Link | None  # None if it has been deleted
     clicks: int  # by people
     by_day: Mapping[int, int]
+    previous_clicks: int | None = None  # None if they are unknown or were not requested
 
 
 async def clicked_links(
@@ -36,19 +37,21 @@ async def clicked_links(
     chosen: Sequence[str] | None,
     *,
     period: Period,
+    before: Period | None,
     value: tuple[str, str] | None,
 ) -> AsyncIterator[ClickedLink]:
     """Yield the links with the chosen codes, or else the MAX_LINKS most clicked links.
 
     If `value` is given, only the clicks with this value of a dimension are counted. Links without clicks are left
-    out, except chosen ones without such a filter.
+    out, except chosen ones without such a filter. `before` is the period to compare with, unless there is a filter.
     """
     codes = chosen if chosen is not None else (await analytics.top_of_period(FIRST_SPACE, period, MAX_LINKS, 0))[0]
     for step in _steps(codes):
         by_code = await find_links(links, principal, step)
+        previous = await analytics.previous_clicks(step, period, None if value else before)
         for code, by_day in (await analytics.clicks_by_link_and_day(step, period, value)).items():
             if (clicks := sum(by_day.values())) or (chosen is not None and not value):
-                yield ClickedLink(code, by_code.get(code), clicks, by_day)
+                yield ClickedLink(code, by_code.get(code), clicks, by_day, sum(previous[code]) if previous else None)
 
 
 async def links_with_totals(
@@ -77,29 +80,32 @@ def time_columns(period: Period, first_single_day: date) -> _Columns:
 async def table_by_link(links: AsyncIterable[ClickedLink], columns: _Columns) -> str:
     """Return a row for each link, most clicks first. A deleted link has only its code."""
     rows = []
-    async for code, link, clicks, by_day in links:
+    async for code, link, clicks, by_day, previous in links:
         cells = [link.title or "", link.target, ",".join(link.tags)] if link else ["", "", ""]
-        rows.append(_row([code, *cells], clicks, by_day, columns))
-    return _table(["code", "title", "url", "tags"], rows, columns)
+        rows.append(_row([code, *cells], [clicks, previous], by_day, columns))
+    return _table(["code", "title", "url", "tags", "clicks", "previous_clicks", *columns], rows)
 
 
 async def table_by_source(links: AsyncIterable[ClickedLink], columns: _Columns) -> str:
     """Return a row for each `utm_source`, most clicks first. Deleted links count as having no source."""
     totals, by_source = Counter[str](), defaultdict[str, Counter[int]](Counter)
-    async for _, link, clicks, by_day in links:
-        source = source_of(link) if link else ""
-        totals[source] += clicks
-        by_source[source].update(by_day)
-    rows = (_row([source], clicks, by_source[source], columns) for source, clicks in totals.items())
-    return _table(["utm_source"], rows, columns)
+    async for clicked in links:
+        source = source_of(clicked.link) if clicked.link else ""
+        totals[source] += clicked.clicks
+        by_source[source].update(clicked.by_day)
+    rows = (_row([source], [clicks], by_source[source], columns) for source, clicks in totals.items())
+    return _table(["utm_source", "clicks", *columns], rows)
 
 
-def _row(cells: Sequence[str], clicks: int, by_day: Mapping[int, int], columns: _Columns) -> tuple[int, str]:
-    """Return the number by which a row is sorted, and its text."""
-    counts = [sum(by_day.get(day, 0) for day in days) for days in columns.values()]
-    return clicks, format_rows([[*map(escape_formula, cells), *map(str, [clicks, *counts])]])
+def _row(
+    cells: Sequence[str], totals: Sequence[int | None], by_day: Mapping[int, int], columns: _Columns
+) -> tuple[int, str]:
+    """Return the first total, by which the row is sorted, and the text of the row. Unknown totals are left empty."""
+    counts = [*totals, *(sum(by_day.get(day, 0) for day in days) for days in columns.values())]
+    numbers = ("" if count is None else str(count) for count in counts)
+    return totals[0] or 0, format_rows([[*map(escape_formula, cells), *numbers]])
 
 
-def _table(names: Sequence[str], rows: Iterable[tuple[int, str]], columns: _Columns) -> str:
+def _table(header: Sequence[str], rows: Iterable[tuple[int, str]]) -> str:
     in_order = sorted(rows, key=lambda row: row[0], reverse=True)
-    return format_rows([[*names, "clicks", *columns]]) + "".join(text for _, text in in_order)
+    return format_rows([header]) + "".join(text for _, text in in_order)

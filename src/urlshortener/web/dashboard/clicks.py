@@ -26,12 +26,11 @@ from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.clicks_view import PERIODS, View, days_of
-from urlshortener.web.dashboard.comparison import Comparison, read_comparison
+from urlshortener.web.dashboard.comparison import Comparison, format_change, read_comparison
 from urlshortener.web.dashboard.time_axis import MAX_POINTS, TimeAxis, by_month
-from urlshortener.web.translation import format_percent, format_range
+from urlshortener.web.translation import format_range
 
 _DAY = timedelta(days=1)
-_MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 _MAX_SCALE_FOR_BARS = 4  # in clicks
 _MAX_LINKS_FOR_ALL_TIME = 100  # larger tags show this number only in the period "All time", to keep the others fast
 _MAX_SECONDS = 3.0  # after this time, the page is shown without numbers, and loads them later
@@ -82,7 +81,7 @@ class Clicks:
 
     @property
     def change(self) -> str:
-        return _format_change(self.total, self.series.previous, self.interval)
+        return format_change(self.total, self.series.previous, self.interval)
 
     @property
     def last_day(self) -> date:
@@ -180,11 +179,11 @@ class ClicksReader:
         except (Unavailable, TimeoutError):
             return None
 
-    async def compare(self, codes: Sequence[str], period: Period) -> Comparison | None:
+    async def compare(self, codes: Sequence[str], period: Period, before: Period | None) -> Comparison | None:
         """Compare the clicks on existing links. Return None while they cannot be read."""
         try:
             async with asyncio.timeout(_MAX_SECONDS):
-                return await read_comparison(self._analytics, codes, period)
+                return await read_comparison(self._analytics, codes, period, before)
         except (Unavailable, TimeoutError):
             return None
 
@@ -202,7 +201,7 @@ class ClicksReader:
         clicks = sum(count for _, count in series.buckets)
         all_clicks = of_all[ALL_LINKS].access_count - of_all[ALL_LINKS].bots
         previous = None if series.previous is None else sum(series.previous)
-        change = _format_change(clicks, series.previous, "day")
+        change = format_change(clicks, series.previous, "day")
         return GroupTotal(clicks, change, previous, 100 * clicks // max(all_clicks, clicks, 1))
 
     async def read_all_time_by_link(self, group: LinkGroup) -> Mapping[str, int]:
@@ -349,21 +348,6 @@ def _month_before(month: Period, *, has_ended: bool) -> Period:
     """Return the previous month. If `month` has not ended, return at most as many days as it has."""
     start = (month.start - _DAY).replace(day=1)
     return Period(start, month.start if has_ended else min(month.start, start + (month.end - month.start)))
-
-
-def _format_change(total: int, previous: Sequence[int] | None, interval: Interval) -> str:
-    """Return the change from the previous period, such as `+12%`. Empty if the comparison would be misleading.
-
-    That is the case if the previous period has few clicks, or none in the first half of its days. Then the links were
-    probably not in use yet.
-    """
-    before = sum(previous or ())
-    if previous is None or before < _MIN_FOR_PERCENT:
-        return ""
-    if interval == "day" and not any(previous[: (len(previous) + 1) // 2]):
-        return ""
-    percent = round(100 * (total - before) / before)
-    return ("+" if percent > 0 else "") + format_percent(percent)
 
 
 def format_period(period: Period) -> str:

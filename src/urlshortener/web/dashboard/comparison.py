@@ -1,4 +1,4 @@
-"""Reads the clicks on several links for one graph, with a line for each link."""
+"""Compares the clicks on several links with each other, and with the previous period."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -7,11 +7,15 @@ from datetime import date
 
 from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.service import AnalyticsService, Series
+from urlshortener.analytics.time_series import Interval
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.time_axis import MAX_POINTS, TimeAxis, by_month
+from urlshortener.web.translation import format_percent
 
 MAX_GRAPH_LINES = 5
 """More lines would be hard to tell apart. `comparison_clicks.html` has a style for each."""
+
+_MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +26,15 @@ class Comparison:
     lines: Mapping[str, Sequence[int]]  # of the most clicked links by code, with a count for each point of the axis
     axis: TimeAxis
     current: int | None  # the position of the point that has not ended yet
+    previous: Mapping[str, Sequence[int]]  # of all links by code, for each day of the previous period; empty if unknown
+
+    @property
+    def previous_total(self) -> int:
+        return sum(map(sum, self.previous.values()))
+
+    def change(self, code: str) -> str:
+        """Return the change of a link from the previous period. See `format_change`."""
+        return format_change(self.totals[code], self.previous.get(code), "day")
 
     @property
     def scale(self) -> int:
@@ -37,7 +50,9 @@ class Comparison:
         return chart.line(counts[: self.current], scale), last_step
 
 
-async def read_comparison(analytics: AnalyticsService, codes: Sequence[str], period: Period) -> Comparison:
+async def read_comparison(
+    analytics: AnalyticsService, codes: Sequence[str], period: Period, before: Period | None
+) -> Comparison:
     """Compare one or more existing links. The period must not include merged months. Raises Unavailable.
 
     The lines have the order of `codes`, so that they keep their colours when one link overtakes another.
@@ -59,7 +74,23 @@ async def read_comparison(analytics: AnalyticsService, codes: Sequence[str], per
         {code: [count for _, count in series.buckets] for code, series in drawn.items()},
         TimeAxis(first.starts, interval, calendar.zone),
         first.position_at(calendar.now()) if period.end > calendar.today else None,
+        await analytics.previous_clicks(codes, period, before),
     )
+
+
+def format_change(total: int, previous: Sequence[int] | None, interval: Interval) -> str:
+    """Return the change from the previous period, such as `+12%`. Empty if the comparison would be misleading.
+
+    That is the case if the previous period has few clicks, or none in the first half of its days. Then the links were
+    probably not in use yet.
+    """
+    before = sum(previous or ())
+    if previous is None or before < _MIN_FOR_PERCENT:
+        return ""
+    if interval == "day" and not any(previous[: (len(previous) + 1) // 2]):
+        return ""
+    percent = round(100 * (total - before) / before)
+    return ("+" if percent > 0 else "") + format_percent(percent)
 
 
 def _interval(period: Period, first_day_with_hours: date) -> str:

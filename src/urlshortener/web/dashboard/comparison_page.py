@@ -7,7 +7,6 @@ from datetime import date
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import InvalidParameter
 from urlshortener.links.link import Link
@@ -93,15 +92,16 @@ class ComparisonPage:
     async def _render_clicks(
         self, request: Request, view: View, links: Mapping[str, Link], *, has_missing_links: bool
     ) -> str:
-        period = self._period(view)
+        period, before = self._clicks.periods(view, is_group=True)
         part = await render_text(
             "comparison_clicks.html",
             view=view,
-            shown=await self._clicks.compare(view.codes, period) if view.codes else None,
+            shown=await self._clicks.compare(view.codes, period, before) if view.codes else None,
             links=links,
             has_missing_links=has_missing_links,
             period=period,
             dates=format_period(period),
+            previous_dates=before and format_period(before),
             zone=reader_zone(request),
         )
         return with_version(part)
@@ -114,11 +114,10 @@ class ComparisonPage:
         return [link for link in page.links if link.code not in chosen][:_MAX_SUGGESTIONS]
 
     async def _download(self, principal: Principal, view: View) -> Response:
-        period = self._period(view)
+        period, before = self._clicks.periods(view, is_group=True)
         async with time_limit(MAX_DOWNLOAD_SECONDS):
-            clicked = clicked_links(self._analytics, self._links, principal, view.codes, period=period, value=None)
+            clicked = clicked_links(
+                self._analytics, self._links, principal, view.codes, period=period, before=before, value=None
+            )
             table = await table_by_link(clicked, time_columns(period, self._analytics.calendar.first_single_day))
         return csv_download(table, ["clicks", "by", "link"], period)
-
-    def _period(self, view: View) -> Period:
-        return self._clicks.periods(view, is_group=True)[0]

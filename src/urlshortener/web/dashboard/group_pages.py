@@ -209,10 +209,13 @@ class GroupPages:
         if content not in _TABLES:
             clicks = await self._clicks.read(view, group or ALL_LINKS)
             return download_clicks(clicks, view, name, content, reader_zone(request))
-        period, _ = self._clicks.periods(view, is_group=group is not None)
+        period, before = self._clicks.periods(view, is_group=group is not None)
+        before = before if content == "links" else None  # the other table has no comparison
         async with time_limit(MAX_DOWNLOAD_SECONDS), self._download_lock:
             codes = sorted(group.codes) if group else None
-            clicked = clicked_links(self._analytics, self._links, principal, codes, period=period, value=view.value)
+            clicked = clicked_links(
+                self._analytics, self._links, principal, codes, period=period, before=before, value=view.value
+            )
             table = await _TABLES[content](clicked, time_columns(period, self._analytics.calendar.first_single_day))
         return csv_download(table, [name, *(view.value or ()), *_FILE_NAMES[content]], period)
 
