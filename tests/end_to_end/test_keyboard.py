@@ -211,6 +211,18 @@ def test_space_selects_the_link_that_has_the_focus(chromium: Browser, system: Sy
         expect(rows.nth(1).get_by_role("checkbox")).not_to_be_checked()
 
 
+def test_holding_space_selects_a_link_once_and_does_not_scroll(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 2)
+        for key in ("Escape", "j"):
+            page.keyboard.press(key)
+        page.evaluate("window.prevented = []; addEventListener('keydown', (e) => prevented.push(e.defaultPrevented))")
+        for _ in range(2):  # the second event is a repetition
+            page.keyboard.down("Space")
+        expect(rows.first.get_by_role("checkbox")).to_be_checked()
+        assert page.evaluate("prevented") == [True, True]
+
+
 def test_the_keyboard_returns_to_the_same_row_after_an_action(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 3)

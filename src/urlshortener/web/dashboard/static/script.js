@@ -1005,7 +1005,7 @@ document.addEventListener("keydown", (event) => {
     if ([" ", "Enter"].includes(event.key)) event.preventDefault(); // a button such as "Undo" may have the focus now
     return;
   }
-  if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk".includes(event.key)) return;
+  if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || event.repeat && !"jk ".includes(event.key)) return;
   if (!usesShortcuts() || event.target.closest("dialog[open]") || document.querySelector(":popover-open")) return;
   const isInEmptyUrl = event.target.matches(".shorten #url:placeholder-shown");
   if (event.target.matches(TEXT_FIELD)) {
@@ -1023,7 +1023,7 @@ document.addEventListener("keydown", (event) => {
     // From the search field, do not move into an outdated list.
     ArrowDown: () => (event.target.id === "search" ? !unappliedFilters.size : isInRow || isInEmptyUrl) && goToLink(1),
     ArrowUp: () => isInRow && goToLink(-1),
-    " ": () => isInRow && press("x"),
+    " ": () => isInRow && (event.repeat || press("x")), // holding the key must not scroll the page
   };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
   if (!isDone) return;
