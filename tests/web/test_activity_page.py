@@ -63,7 +63,7 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
 async def test_without_a_name_the_activity_of_everybody_is_shown(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
-    assert "API keys appear here" in (await browser.get("/ui/activity")).text
+    assert "the branding appear here" in (await browser.get("/ui/activity")).text
     await shorten(browser, "https://example.com/", code="cat")
     clock.advance(seconds=5)
     await links.service.update(INTRUDER, "cat", Change(enabled=False), NO_HOSTS)

@@ -77,7 +77,7 @@ async def test_activity_shows_who_has_changed_the_branding(browser: httpx.AsyncC
         await save(browser, name=name)
     for query in ("", "?name=admin"):
         text = text_of(await browser.get(f"/ui/activity{query}"))
-        assert re.findall(r"admin (\w+) the (?:saved )?branding", text) == ["removed", "changed"]
+        assert re.findall(r"admin (\w+) the branding", text) == ["reset", "changed"]
 
 
 async def test_the_logo_stays_until_it_is_removed(browser: httpx.AsyncClient, brands: BrandStore) -> None:
