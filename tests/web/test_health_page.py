@@ -2,11 +2,14 @@
 
 import asyncio
 from collections.abc import Sequence
+from unittest.mock import AsyncMock
 
 import httpx
+import pytest
 from starlette.requests import Request
 
 from tests.web.pages import text_of
+from urlshortener.errors import StoreUnavailable
 from urlshortener.findings import MISSING_CLICKS, Finding, error, note, ok
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.health import HealthPage
@@ -47,7 +50,10 @@ async def test_the_page_says_that_everything_works(browser: httpx.AsyncClient, f
 async def test_the_page_begins_with_a_summary(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings += [ok(MISSING_CLICKS, "none"), error("clock", "wrong")]
     page = text_of(await browser.get("/ui/health"))
-    assert "1 check failed 1 check passed No clicks are missing Watch clicks live Needs attention" in page
+    assert (
+        "1 check failed 1 check passed No clicks are missing No clicks are waiting Watch clicks live Needs attention"
+        in page
+    )
 
 
 async def test_missing_clicks_are_not_denied(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
@@ -64,10 +70,25 @@ async def test_the_checks_run_once_for_all_who_look_at_the_page() -> None:
         await asyncio.sleep(0)
         return [ok("links", "answers")]
 
-    page, request, ana = HealthPage(examine), Request({"type": "http"}), Principal("ana", Role.ADMIN)
+    page = HealthPage(examine, AsyncMock(return_value=0))
+    request, ana = Request({"type": "http"}), Principal("ana", Role.ADMIN)
     PRINCIPAL.set(ana)
     await asyncio.gather(*(page.show(request, ana) for _ in range(3)))
     assert runs == 1
+
+
+@pytest.mark.parametrize(
+    ("result", "shown"),
+    [
+        (7, "7 clicks are waiting to be counted"),
+        (None, "Waiting clicks: unknown"),
+        (StoreUnavailable("Redis does not answer."), "Waiting clicks: unknown"),
+    ],
+)
+async def test_waiting_clicks_are_shown(result: int | Exception | None, shown: str) -> None:
+    page = HealthPage(AsyncMock(return_value=[]), AsyncMock(side_effect=[result]))
+    PRINCIPAL.set(ana := Principal("ana", Role.ADMIN))
+    assert shown.encode() in (await page.show(Request({"type": "http"}), ana)).body
 
 
 async def test_with_a_warning_the_page_does_not_say_that_everything_works(

@@ -101,6 +101,10 @@ class CountExplainer:
         counted = await self._analytics.count_all_spaces(today)
         return counted, await self._waiting()
 
+    async def read_waiting(self) -> int | None:
+        """Return how many clicks are waiting to be counted, or None if this is unknown. Raises StoreUnavailable."""
+        return await self._waiting()
+
     async def explain(self, code: str) -> Explanation:
         """Explain the count of a link, using the stores that are available. Raises NotFound."""
         if not is_link_key(code):

@@ -123,7 +123,7 @@ def dashboard_routes(
         sign_in.protect(BRANDING, branding.show, role=Role.ADMIN),
         sign_in.protect(BRANDING, branding.submit, "POST", Role.ADMIN),
         sign_in.protect(f"{BRANDING}/default", branding.restore_default, "POST", Role.ADMIN),
-        sign_in.protect(HEALTH, HealthPage(examine).show, role=Role.ADMIN),
+        sign_in.protect(HEALTH, HealthPage(examine, explainer.read_waiting).show, role=Role.ADMIN),
         sign_in.protect(ACCOUNT, account.show),
         sign_in.protect(ACCOUNT, account.submit, "POST"),
         sign_in.protect(IMPORT, imports.show_form, role=Role.EDITOR),
