@@ -79,7 +79,7 @@ async def test_a_new_password_does_not_bring_back_a_removed_person(browser: http
     await people.invite(ADMIN, ANA, Role.VIEWER)
     invited_again = text_of(await browser.post("/ui/people", data={"reset": ANA}))
     assert "keeps the role Viewer" in invited_again
-    assert "Earlier invitations and reset links no longer work." in invited_again
+    assert "Earlier invitations and reset links for this person no longer work." in invited_again
     [person] = await people.list(ADMIN)
     await people.remove(ADMIN, person.id)
     assert f"{ANA} has been removed." in text_of(await browser.post("/ui/people", data={"reset": ANA}))
@@ -369,7 +369,8 @@ async def test_the_holder_of_the_api_key_creates_an_account_without_copying_a_li
     invitation = (await browser.post("/ui/people", data=form)).headers["Location"]
     page = await browser.post(invitation, data={"password": PASSWORD}, follow_redirects=True)
     assert f"Admin · {ANA}" in text_of(page)
-    assert "Send this link to" in (await browser.post("/ui/people", data=form)).text  # it may be somebody else's
+    page = await browser.post("/ui/people", data=form)
+    assert "Send this password reset link to" in page.text  # it may be somebody else's
 
 
 @pytest.mark.parametrize(
