@@ -17,13 +17,14 @@ from urlshortener.accounts.people import People
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive, may_be_archived
-from urlshortener.analytics.day_record import BOTS, CLICKS, quarter_hour_keys
+from urlshortener.analytics.day_record import ALL_LINKS, BOTS, CLICKS, quarter_hour_keys
 from urlshortener.analytics.repository import LinkCounts
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import Role
 
 CAT_AND_DOG = "/ui/clicks/compare?code=cat&code=dog"
+NOVEMBER_10 = day_number(date(2026, 11, 10))
 REFRESH = {"HX-Request": "true"}
 
 
@@ -32,7 +33,7 @@ async def _pets(browser: httpx.AsyncClient, stats: SqliteAnalytics, archive: Day
     """People clicked /cat twice on November 10 and once today. They clicked /dog four times today, and /eel never."""
     for code in ("cat", "dog", "eel"):
         await shorten(browser, "https://example.com/", code=code, tags="pets", title=code)
-    await archive.save(day_number(date(2026, 11, 10)), {"cat": {"8c": 3, "8b": 1}})
+    await archive.save(NOVEMBER_10, {"cat": {"8c": 3, "8b": 1}})
     codes = ["cat", "dog", "dog", "dog", "dog"]
     await stats.record([access_event(code, number, clock.at - timedelta(hours=1)) for number, code in enumerate(codes)])
 
@@ -107,6 +108,17 @@ async def test_each_link_is_compared_with_the_same_part_of_the_previous_period(
     previous = figures(await browser.get(f"/ui/links/dog?{period}"))["Previous period"]
     file = (await browser.get(f"{CAT_AND_DOG}&{period}&csv=links")).text.removeprefix("\ufeff")
     assert {each["code"]: each["previous_clicks"] for each in csv.DictReader(file.splitlines())}["dog"] == previous
+
+
+@pytest.mark.parametrize("path", ["/ui/tags/pets", "/ui/clicks"])
+async def test_the_most_clicked_links_lead_to_their_previous_period(
+    browser: httpx.AsyncClient, archive: DayArchive, path: str
+) -> None:
+    record = {CLICKS: 2, **Counter(quarter_hour_keys(96 * NOVEMBER_10, NOVEMBER_10, is_bot=False) * 2)}
+    await archive.save(NOVEMBER_10, {"cat": record, ALL_LINKS: record})
+    page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare with the previous period"))
+    assert "/dog4 was 0 /cat1 was 2" in text_of(page)
+    assert "Compare with the previous period" not in (await browser.get(f"{path}?period=today")).text
 
 
 async def test_a_single_day_is_shown_by_hour(browser: httpx.AsyncClient, clock: Clock) -> None:
