@@ -69,7 +69,8 @@ class RecordReader:
         """Return the clicks in these quarter-hours, which are counted from 1970. Empty ones may be left out."""
         if not wanted:
             return {}
-        first, last = self._days_around(wanted)
+        # Read one more day on each side: if TIMEZONE was changed, earlier days began at a different time.
+        first, last = day_of(wanted[0], self._calendar.zone) - 1, day_of(wanted[-1], self._calendar.zone) + 1
         counts = Counter[int]()
         if isinstance(code, LinkGroup):
             days = await self._groups.days(
@@ -82,27 +83,19 @@ class RecordReader:
             counts.update(quarter_hours(record, day, with_bots=with_bots))
         return {quarter_hour: count for quarter_hour, count in counts.items() if quarter_hour in wanted}
 
-    async def clicks_in_quarter_hours(self, codes: Collection[str], wanted: range) -> Counter[str]:
-        """Return the clicks by people in these quarter-hours, by code. Only clicks in day records are included."""
-        clicks = Counter[str]()
-        if not wanted:
-            return clicks
-        first, last = self._days_around(wanted)
-        found = await self._repository.records_by_day(codes, first, last)
+    async def clicks_in_part_of_day(self, codes: Collection[str], day: int, wanted: range) -> Counter[str]:
+        """Return the clicks by people in some quarter-hours of a day, by code."""
+        found = await self._repository.records_by_day(codes, day, day)
         archived: Mapping[str, Sequence[tuple[int, DayRecord]]] = {}
         # Read the archive last, because days are moved from the repository to it.
-        if may_be_archived(first, day_number(self._calendar.today)):
-            archived = await self._archive.find_quarter_hours(codes, first, last)
+        if may_be_archived(day, day_number(self._calendar.today)):
+            archived = await self._archive.find_quarter_hours(codes, day, day)
+        clicks = Counter[str]()
         for code in codes:
-            for day, record in _combine(found.get(code, {}), archived.get(code, [])):
+            for _, record in _combine(found.get(code, {}), archived.get(code, [])):
                 counts = quarter_hours(record, day, with_bots=False)
-                clicks[code] += sum(count for quarter_hour, count in counts.items() if quarter_hour in wanted)
+                clicks[code] = sum(count for quarter_hour, count in counts.items() if quarter_hour in wanted)
         return clicks
-
-    def _days_around(self, wanted: range) -> tuple[int, int]:
-        """Return the first and the last day whose records may contain these quarter-hours."""
-        # Read one more day on each side: if TIMEZONE was changed, earlier days began at a different time.
-        return day_of(wanted[0], self._calendar.zone) - 1, day_of(wanted[-1], self._calendar.zone) + 1
 
     async def _single_days(self, code: str, first: int, last: int) -> Mapping[int, DayRecord]:
         """Return the records of a link by day, with quarter-hours."""

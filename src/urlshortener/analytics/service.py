@@ -263,6 +263,9 @@ class AnalyticsService:
         A merged month is listed as its first day. `value` is a dimension and one of its values, such as a country.
         If it is given, only these clicks are counted.
         """
+        if value is None and period.start >= self.calendar.first_single_day:  # the totals of days are faster to read
+            found = await self._reader.daily_clicks(codes, period.day_numbers)
+            return {code: {day: each.clicks - each.bots for day, each in found.get(code, {}).items()} for code in codes}
         key = value and value_key(*value)
         clicks = {code: Counter[int]() for code in codes}
         for code, records in (await self._reader.records_without_legacy_clicks(codes, period)).items():
@@ -373,9 +376,8 @@ class AnalyticsService:
         clicks = {code: _daily_people(found.get(code, {}), days) for code in codes}
         if end < start_of_day(before.end, self.calendar.zone):
             wanted = quarter_hours_between(start_of_day(before.last_day, self.calendar.zone), end)
-            clicked = [code for code in codes if clicks[code][-1]]
-            counts = await self._reader.clicks_in_quarter_hours(clicked, wanted)
-            for code in clicked:
+            counts = await self._reader.clicks_in_part_of_day(codes, days[-1], wanted)
+            for code in codes:
                 clicks[code][-1] = counts[code]
         return clicks
 
