@@ -233,7 +233,8 @@ def _measure_updates(run: Run, database: str, shortener: Service, pages: Service
 
 
 def _pages(count: int) -> Mapping[str, str]:
-    comparison = "/ui/clicks/compare?" + "&".join(f"code={traffic.code_of(count - number)}" for number in range(25))
+    compared = [f"code={traffic.code_of(count - number)}" for number in range(25)]
+    comparison = "/ui/clicks/compare?" + "&".join(compared)
     return {
         **{name: f"/ui?{query}" for name, query in _FILTERS.items()},
         "two characters without a match": "/ui?q=福袋",
@@ -261,6 +262,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "a tag with 4,800 links, all time": f"/ui/tags/{_LARGE_TAG}?period=all",
         "a tag with 10 links, all time": f"/ui/tags/{_SMALL_TAG}?period=all",
         "clicks of all links": "/ui/clicks",
+        "10 links compared with the previous period": "/ui/clicks/compare?" + "&".join(compared[:10]),
         "25 links compared": comparison,
         "25 links compared by hour": f"{comparison}&period=today",
         "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",

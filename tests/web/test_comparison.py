@@ -22,6 +22,7 @@ from urlshortener.analytics.repository import LinkCounts
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import Role
+from urlshortener.web.dashboard.comparison import MAX_LINKS_WITH_PREVIOUS
 
 CAT_AND_DOG = "/ui/clicks/compare?code=cat&code=dog"
 NOVEMBER_10 = day_number(date(2026, 11, 10))
@@ -119,6 +120,15 @@ async def test_the_most_clicked_links_lead_to_their_previous_period(
     page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare with the previous period"))
     assert "/dog4 was 0 /cat1 was 2" in text_of(page)
     assert "Compare with the previous period" not in (await browser.get(f"{path}?period=today")).text
+
+
+async def test_with_many_links_only_the_file_has_the_previous_period(browser: httpx.AsyncClient) -> None:
+    codes = [f"link{number}" for number in range(MAX_LINKS_WITH_PREVIOUS)]
+    for code in codes:
+        await shorten(browser, "https://example.com/", code=code)
+    page = await browser.get("/ui/clicks/compare", params={"code": ["cat", *codes], "period": "7d"})
+    assert "/cat1 100%" in text_of(page) and "To see the previous period" in page.text
+    assert ",pets,1,2," in (await browser.get(follow(page, "Clicks by link and day"))).text
 
 
 async def test_a_single_day_is_shown_by_hour(browser: httpx.AsyncClient, clock: Clock) -> None:

@@ -15,6 +15,9 @@ from urlshortener.web.translation import format_percent
 MAX_GRAPH_LINES = 5
 """More lines would be hard to tell apart. `comparison_clicks.html` has a style for each."""
 
+MAX_LINKS_WITH_PREVIOUS = 10
+"""Larger comparisons leave out the previous period. With 25 links, reading it made the page 33 % slower."""
+
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 
 
@@ -74,7 +77,7 @@ async def read_comparison(
         {code: [count for _, count in series.buckets] for code, series in drawn.items()},
         TimeAxis(first.starts, interval, calendar.zone),
         first.position_at(calendar.now()) if period.end > calendar.today else None,
-        await analytics.previous_clicks(codes, period, before),
+        await analytics.previous_clicks(codes, period, before) if len(codes) <= MAX_LINKS_WITH_PREVIOUS else {},
     )
 
 

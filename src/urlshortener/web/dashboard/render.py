@@ -31,7 +31,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page, is_chosen_by_reader
 from urlshortener.web.dashboard import ACTIVITY, TAGS, UNDO, chart
 from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, YESTERDAY, calendar_periods, format_start_of_day
-from urlshortener.web.dashboard.comparison import MAX_GRAPH_LINES
+from urlshortener.web.dashboard.comparison import MAX_GRAPH_LINES, MAX_LINKS_WITH_PREVIOUS
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
     FORWARD_QUERY_LABELS,
@@ -291,6 +291,7 @@ _TEMPLATES.globals |= {
     "max_group_links": MAX_LINKS,
     "max_graph_lines": MAX_GRAPH_LINES,
     "max_links_for_graph": MAX_LINKS_FOR_GRAPH,
+    "max_links_with_previous": MAX_LINKS_WITH_PREVIOUS,
     "max_ranked_links": MAX_RANKED_LINKS,
     "max_tag_length": MAX_TAG_LENGTH,
     "languages": LANGUAGES,
