@@ -55,6 +55,13 @@ async def test_the_import_ends_when_the_last_title_is_updated(browser: httpx.Asy
     assert "Corrected" in text_of(await browser.get(follow(page, "Show the changed links")))
 
 
+async def test_updating_titles_twice_does_not_look_like_a_failure(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="ant")
+    page = await check(browser, "url,code,title\nexample.com/,ant,Corrected")
+    await update_titles(browser, page)
+    assert "Import finished The titles are already up to date." in text_of(await update_titles(browser, page))
+
+
 async def test_a_title_that_was_changed_after_the_preview_is_kept(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="ant")
     page = await check(browser, "url,code,title\nexample.com/,ant,From the table")

@@ -28,7 +28,7 @@ class NewTitle(NamedTuple):
         return f"{self.link.id.hex}:{self.link.version}"
 
 
-class TitleResult(NamedTuple):
+class TitleUpdateResult(NamedTuple):
     """What happened to the previewed titles."""
 
     saved: int
@@ -67,7 +67,7 @@ async def save_titles(
     titles: Iterable[NewTitle],
     previewed: Collection[str],
     own_hosts: OwnHosts,
-) -> TitleResult:
+) -> TitleUpdateResult:
     """Save the titles whose `version_key` is in `previewed`.
 
     A link that has changed since the preview keeps its title. After Unavailable, the call can be repeated.
@@ -82,4 +82,4 @@ async def save_titles(
                     principal, new.link.code, Change(title=new.title), own_hosts, version=new.link.version
                 )
                 saved += 1
-    return TitleResult(saved, len(requested) - saved)
+    return TitleUpdateResult(saved, len(requested) - saved)

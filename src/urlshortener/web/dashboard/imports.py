@@ -38,7 +38,13 @@ from urlshortener.web.dashboard.import_table import (
     PART_ROWS,
     LinkTable,
 )
-from urlshortener.web.dashboard.import_titles import MAX_NEW_TITLES, NewTitle, TitleResult, find_new_titles, save_titles
+from urlshortener.web.dashboard.import_titles import (
+    MAX_NEW_TITLES,
+    NewTitle,
+    TitleUpdateResult,
+    find_new_titles,
+    save_titles,
+)
 from urlshortener.web.dashboard.link_counts import ExportedClicks
 from urlshortener.web.dashboard.link_form import as_tag, error_messages, taken_code_error
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
@@ -143,7 +149,7 @@ class ImportPages:
         state: _Import,
         errors: Mapping[int, InvalidRequest],
         *,
-        updated: TitleResult | None = None,
+        updated: TitleUpdateResult | None = None,
     ) -> Response:
         """Show a table with its errors, its duplicates and the titles that differ from those of existing links."""
         new, _ = await _read_rows(request, table)
@@ -375,7 +381,7 @@ async def _table_page(
     *,
     duplicates: Mapping[int, str] | None = None,
     new_titles: Mapping[int, NewTitle] | None = None,
-    updated: TitleResult | None = None,
+    updated: TitleUpdateResult | None = None,
 ) -> Response:
     """Show the first part of a table. `duplicates` has the codes of links with the same target as a row."""
     messages = {
