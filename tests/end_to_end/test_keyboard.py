@@ -217,7 +217,7 @@ def test_holding_space_selects_a_link_once_and_does_not_scroll(chromium: Browser
         for key in ("Escape", "j"):
             page.keyboard.press(key)
         page.evaluate("window.prevented = []; addEventListener('keydown', (e) => prevented.push(e.defaultPrevented))")
-        for _ in range(2):  # the second event is a repetition
+        for _ in range(2):  # the second keydown is an auto-repeat
             page.keyboard.down("Space")
         expect(rows.first.get_by_role("checkbox")).to_be_checked()
         assert page.evaluate("prevented") == [True, True]

@@ -5,8 +5,9 @@ import html
 import re
 from collections import Counter
 from dataclasses import replace
-from datetime import date, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 from urllib.parse import urlencode
+from zoneinfo import ZoneInfo
 
 import httpx
 import pytest
@@ -112,7 +113,7 @@ async def test_each_link_is_compared_with_the_same_part_of_the_previous_period(
 
 
 @pytest.mark.parametrize("path", ["/ui/tags/pets", "/ui/clicks"])
-async def test_the_most_clicked_links_lead_to_their_previous_period(
+async def test_the_ranking_links_to_a_comparison_with_the_previous_period(
     browser: httpx.AsyncClient, archive: DayArchive, path: str
 ) -> None:
     record = {CLICKS: 2, **Counter(quarter_hour_keys(96 * NOVEMBER_10, NOVEMBER_10, is_bot=False) * 2)}
@@ -122,13 +123,41 @@ async def test_the_most_clicked_links_lead_to_their_previous_period(
     assert "Compare with the previous period" not in (await browser.get(f"{path}?period=today")).text
 
 
-async def test_with_many_links_only_the_file_has_the_previous_period(browser: httpx.AsyncClient) -> None:
+async def test_only_the_csv_file_has_the_previous_period_for_many_links(browser: httpx.AsyncClient) -> None:
     codes = [f"link{number}" for number in range(MAX_LINKS_WITH_PREVIOUS)]
     for code in codes:
         await shorten(browser, "https://example.com/", code=code)
     page = await browser.get("/ui/clicks/compare", params={"code": ["cat", *codes], "period": "7d"})
     assert "/cat1 100%" in text_of(page) and "To see the previous period" in page.text
     assert ",pets,1,2," in (await browser.get(follow(page, "Clicks by link and day"))).text
+
+
+async def test_no_comparison_is_offered_if_the_previous_days_have_been_merged(
+    browser: httpx.AsyncClient, archive: DayArchive
+) -> None:
+    day = day_number(date(2026, 9, 20))
+    await archive.save(day, {ALL_LINKS: {CLICKS: 1, **Counter(quarter_hour_keys(96 * day, day, is_bot=False))}})
+    page = await browser.get("/ui/clicks?from=2026-10-01&to=2026-11-23")  # compared with August and September
+    assert figures(page)["Previous period"] == "1" and "Most clicked links" in page.text
+    assert "Compare with the previous period" not in page.text
+
+
+async def test_the_page_says_if_the_previous_period_has_no_clicks(browser: httpx.AsyncClient) -> None:
+    assert "no clicks to compare with" in (await browser.get(f"{CAT_AND_DOG}&period=today")).text
+    assert "no clicks to compare with" not in (await browser.get(f"{CAT_AND_DOG}&period=7d")).text
+
+
+@pytest.mark.parametrize("calendar", [Calendar(Clock(), RETENTION, ZoneInfo("Europe/Berlin"))])
+async def test_after_a_clock_change_the_previous_period_equals_that_of_the_link(
+    browser: httpx.AsyncClient, archive: DayArchive, calendar: Calendar
+) -> None:
+    # The previous week had an extra hour, so the comparison ends at 23:10 on the day before its last day.
+    calendar.now = lambda: datetime(2026, 11, 2, 23, 10, tzinfo=UTC)
+    day = day_number(date(2026, 10, 26))
+    keys = [key for quarter in (86, 90) for key in quarter_hour_keys(96 * day + quarter, day, is_bot=False)]
+    await archive.save(day, {"eel": {CLICKS: 2, **Counter(keys)}})
+    assert figures(await browser.get("/ui/links/eel?period=7d"))["Previous period"] == "1"
+    assert "/eel0 was 1" in text_of(await browser.get("/ui/clicks/compare?code=eel&period=7d"))
 
 
 async def test_a_single_day_is_shown_by_hour(browser: httpx.AsyncClient, clock: Clock) -> None:

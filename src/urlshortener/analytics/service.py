@@ -355,7 +355,7 @@ class AnalyticsService:
         """
         buckets = make_buckets(interval, *self.calendar.times(period), self.calendar.zone)
         series = await self._count_people(code, interval, buckets, buckets.end)
-        if before is None or not self._has_quarter_hours(before):
+        if before is None or not self._is_within_series_retention(before):
             return Series(series)
         earlier = make_buckets(interval, *self.calendar.times(before), self.calendar.zone)
         end = self._end_of_comparison(period, before)
@@ -369,19 +369,25 @@ class AnalyticsService:
         If `period` has not ended, only the same part of `before` is counted. Clicks that were counted by versions
         without day records are not included.
         """
-        if before is None or before.start < self.calendar.first_single_day or not self._has_quarter_hours(before):
+        if before is None or not self.has_previous_clicks(before):
             return {}
         days, end = before.day_numbers, self._end_of_comparison(period, before)
         found = await self._reader.daily_clicks(codes, days)
         clicks = {code: _daily_people(found.get(code, {}), days) for code in codes}
         if end < start_of_day(before.end, self.calendar.zone):
-            wanted = quarter_hours_between(start_of_day(before.last_day, self.calendar.zone), end)
-            counts = await self._reader.clicks_in_part_of_day(codes, days[-1], wanted)
+            last_day = end.astimezone(self.calendar.zone).date()  # after a clock change, this may be a day earlier
+            wanted = quarter_hours_between(start_of_day(last_day, self.calendar.zone), end)
+            counts = await self._reader.clicks_in_part_of_day(codes, day_number(last_day), wanted)
+            position = (last_day - before.start).days
             for code in codes:
-                clicks[code][-1] = counts[code]
+                clicks[code][position:] = [counts[code]]
         return clicks
 
-    def _has_quarter_hours(self, period: Period) -> bool:
+    def has_previous_clicks(self, before: Period) -> bool:
+        """Return whether the counts that `previous_clicks` needs for this period are still stored."""
+        return before.start >= self.calendar.first_single_day and self._is_within_series_retention(before)
+
+    def _is_within_series_retention(self, period: Period) -> bool:
         return start_of_day(period.start, self.calendar.zone) >= self.calendar.first_series_time
 
     def _end_of_comparison(self, period: Period, before: Period) -> datetime:

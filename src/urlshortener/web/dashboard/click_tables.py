@@ -43,7 +43,7 @@ async def clicked_links(
     """Yield the links with the chosen codes, or else the MAX_LINKS most clicked links.
 
     If `value` is given, only the clicks with this value of a dimension are counted. Links without clicks are left
-    out, except chosen ones without such a filter. `before` is the period to compare with, unless there is a filter.
+    out, except chosen ones without such a filter. `before` is the period to compare with. It is ignored with a filter.
     """
     codes = chosen if chosen is not None else (await analytics.top_of_period(FIRST_SPACE, period, MAX_LINKS, 0))[0]
     for step in _steps(codes):

@@ -29,7 +29,8 @@ class Comparison:
     lines: Mapping[str, Sequence[int]]  # of the most clicked links by code, with a count for each point of the axis
     axis: TimeAxis
     current: int | None  # the position of the point that has not ended yet
-    previous: Mapping[str, Sequence[int]]  # of all links by code, for each day of the previous period; empty if unknown
+    previous: Mapping[str, Sequence[int]]  # daily clicks by code; empty if they are unknown or were left out
+    is_previous_left_out: bool  # whether they are known, but there are too many links
 
     @property
     def previous_total(self) -> int:
@@ -71,13 +72,15 @@ async def read_comparison(
         totals = Counter({**totals, **{code: _total(series) for code, series in drawn.items()}})  # they may have grown
     elif interval == "month":
         drawn = {code: by_month(series, calendar.zone) for code, series in drawn.items()}
+    is_large = len(codes) > MAX_LINKS_WITH_PREVIOUS
     first = next(iter(drawn.values()))
     return Comparison(
         dict(totals.most_common()),
         {code: [count for _, count in series.buckets] for code, series in drawn.items()},
         TimeAxis(first.starts, interval, calendar.zone),
         first.position_at(calendar.now()) if period.end > calendar.today else None,
-        await analytics.previous_clicks(codes, period, before) if len(codes) <= MAX_LINKS_WITH_PREVIOUS else {},
+        {} if is_large else await analytics.previous_clicks(codes, period, before),
+        is_large and before is not None and analytics.has_previous_clicks(before),
     )
 
 
