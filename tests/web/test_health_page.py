@@ -96,5 +96,5 @@ async def test_with_a_warning_the_page_does_not_say_that_everything_works(
 ) -> None:
     findings.append(note("clock", "not synchronised"))
     text = text_of(await browser.get("/ui/health"))
-    assert "No errors, but check this" in text
+    assert "No errors, but check this The service is working." in text
     assert "Everything works." not in text
