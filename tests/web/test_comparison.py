@@ -107,7 +107,7 @@ async def test_each_link_is_compared_with_the_same_part_of_the_previous_period(
         await stats.load([LinkCounts("dog", None, {day: records})])
     page = await browser.get(f"{CAT_AND_DOG}&{period}")
     assert row in text_of(page)
-    previous = figures(await browser.get(f"/ui/links/dog?{period}"))["Previous period"]
+    previous = figures(await browser.get(f"/ui/links/dog?{period}"))["Previous period"].split()[0]
     file = (await browser.get(f"{CAT_AND_DOG}&{period}&csv=links")).text.removeprefix("\ufeff")
     assert {each["code"]: each["previous_clicks"] for each in csv.DictReader(file.splitlines())}["dog"] == previous
 
@@ -119,7 +119,7 @@ async def test_the_ranking_links_to_a_comparison_with_the_previous_period(
     record = {CLICKS: 2, **Counter(quarter_hour_keys(96 * NOVEMBER_10, NOVEMBER_10, is_bot=False) * 2)}
     await archive.save(NOVEMBER_10, {"cat": record, ALL_LINKS: record})
     page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare with the previous period"))
-    assert "/dog4 was 0 /cat1 was 2" in text_of(page)
+    assert "/dog4 was 0 /cat1 was 2" in text_of(page) and "A link has no percentage if" in page.text
     assert "Compare with the previous period" not in (await browser.get(f"{path}?period=today")).text
 
 

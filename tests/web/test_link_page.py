@@ -78,14 +78,14 @@ async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: S
     assert (week["Clicks by people"], week["Previous period"]) == ("44", "0")
 
 
-@pytest.mark.parametrize(("days_ago", "expected"), [(8, "0"), (12, "0 -100%")])
+@pytest.mark.parametrize(("days_ago", "expected", "previous"), [(8, "0", "30 from Nov 15"), (12, "0 -100%", "30")])
 async def test_there_is_no_percentage_if_clicks_began_late_in_the_previous_period(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, days_ago: int, expected: str
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, *, days_ago: int, expected: str, previous: str
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", n, clock.at - timedelta(days=days_ago)) for n in range(30)])
     shown = figures(await browser.get("/ui/links/cat?period=7d"))
-    assert (shown["Clicks by people"], shown["Previous period"]) == (expected, "30")
+    assert (shown["Clicks by people"], shown["Previous period"]) == (expected, previous)
     explained = text_of(await browser.get("/ui/links/cat?period=7d&why=1"))
     assert ("No percentage is shown" in explained) == ("%" not in expected)
 

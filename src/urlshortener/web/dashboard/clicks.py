@@ -26,9 +26,15 @@ from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.clicks_view import PERIODS, View, days_of
-from urlshortener.web.dashboard.comparison import Comparison, format_change, read_comparison
+from urlshortener.web.dashboard.comparison import (
+    MIN_FOR_PERCENT,
+    Comparison,
+    format_change,
+    read_comparison,
+    starts_late,
+)
 from urlshortener.web.dashboard.time_axis import MAX_POINTS, TimeAxis, by_month
-from urlshortener.web.translation import format_range
+from urlshortener.web.translation import DAY_AND_MONTH, format_date, format_range
 
 _DAY = timedelta(days=1)
 _MAX_SCALE_FOR_BARS = 4  # in clicks
@@ -83,6 +89,20 @@ class Clicks:
     @property
     def change(self) -> str:
         return format_change(self.total, self.series.previous, self.interval)
+
+    @property
+    def late_start(self) -> str:
+        """The first day with clicks in the previous period, if it is the reason why `change` is empty."""
+        previous = self.series.previous or ()
+        if (
+            self.before is None
+            or self.interval != "day"
+            or sum(previous) < MIN_FOR_PERCENT
+            or not starts_late(previous)
+        ):
+            return ""
+        days = (self.before.start + position * _DAY for position, count in enumerate(previous) if count)
+        return next((format_date(day, DAY_AND_MONTH) for day in days), "")
 
     @property
     def last_day(self) -> date:

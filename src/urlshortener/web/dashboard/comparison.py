@@ -18,7 +18,7 @@ MAX_GRAPH_LINES = 5
 MAX_LINKS_WITH_PREVIOUS = 10
 """Larger comparisons leave out the previous period. With 25 links, reading it made the page 33 % slower."""
 
-_MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
+MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,9 +36,10 @@ class Comparison:
     def previous_total(self) -> int:
         return sum(map(sum, self.previous.values()))
 
-    def change(self, code: str) -> str:
-        """Return the change of a link from the previous period. See `format_change`."""
-        return format_change(self.totals[code], self.previous.get(code), "day")
+    @property
+    def changes(self) -> Mapping[str, str]:
+        """The change of each link from the previous period, by code. See `format_change`."""
+        return {code: format_change(self.totals[code], counts, "day") for code, counts in self.previous.items()}
 
     @property
     def scale(self) -> int:
@@ -91,12 +92,17 @@ def format_change(total: int, previous: Sequence[int] | None, interval: Interval
     probably not in use yet.
     """
     before = sum(previous or ())
-    if previous is None or before < _MIN_FOR_PERCENT:
+    if previous is None or before < MIN_FOR_PERCENT:
         return ""
-    if interval == "day" and not any(previous[: (len(previous) + 1) // 2]):
+    if interval == "day" and starts_late(previous):
         return ""
     percent = round(100 * (total - before) / before)
     return ("+" if percent > 0 else "") + format_percent(percent)
+
+
+def starts_late(daily_clicks: Sequence[int]) -> bool:
+    """Return whether the first half of a period has no clicks."""
+    return not any(daily_clicks[: (len(daily_clicks) + 1) // 2])
 
 
 def _interval(period: Period, first_day_with_hours: date) -> str:
