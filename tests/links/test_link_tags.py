@@ -158,6 +158,12 @@ async def test_triggers_use_the_primary_key_even_if_the_table_is_empty(
         assert "link_tags_pkey" in await database.write(explain)
 
 
+async def disable_autovacuum(connection: AsyncConnection) -> None:
+    """Keep the tables without statistics. With them, a nested loop can be the best plan."""
+    for table in (links, link_tags, link_clicks):
+        await connection.exec_driver_sql(f"ALTER TABLE {table.name} SET (autovacuum_enabled = false)")
+
+
 async def test_saved_clicks_are_checked_without_a_nested_loop_after_a_first_import(
     request: pytest.FixtureRequest, tmp_path: Path
 ) -> None:
@@ -166,6 +172,7 @@ async def test_saved_clicks_are_checked_without_a_nested_loop_after_a_first_impo
     codes = [f"code{number}" for number in range(2_000)]
     totals = [LinkStats(code, 7, 0, 0, NOW) for code in codes]
     async with opened(SqlLinkRepository(database)) as store:
+        await database.write(disable_autovacuum)
         await store.add_many([draft(code, tags=("sale",)) for code in codes])
         await LinkClicks(database).save(totals)
         await LinkClicks(database).save(totals)
