@@ -15,7 +15,7 @@ import pytest
 from tests.web.conftest import RETENTION, Clock, access_event
 from tests.web.pages import change, figures, follow, shorten, sign_in, text_of
 from urlshortener.accounts.people import People
-from urlshortener.analytics.access_record import day_number
+from urlshortener.analytics.access_record import day_number, first_quarter_hour
 from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive, may_be_archived
 from urlshortener.analytics.day_record import ALL_LINKS, BOTS, CLICKS, quarter_hour_keys
@@ -148,16 +148,20 @@ async def test_the_page_says_if_the_previous_period_has_no_clicks(browser: httpx
 
 
 @pytest.mark.parametrize("calendar", [Calendar(Clock(), RETENTION, ZoneInfo("Europe/Berlin"))])
-async def test_after_a_clock_change_the_previous_period_equals_that_of_the_link(
-    browser: httpx.AsyncClient, archive: DayArchive, calendar: Calendar
+@pytest.mark.parametrize(("hour", "minute", "previous"), [(0, 10, 2), (0, 20, 3), (23, 10, 3), (23, 40, 4)])
+async def test_after_a_clock_change_the_previous_period_ends_at_the_current_time_of_day(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, calendar: Calendar, *, hour: int, minute: int, previous: int
 ) -> None:
-    # The previous week had an extra hour, so the comparison ends at 23:10 on the day before its last day.
-    calendar.now = lambda: datetime(2026, 11, 2, 23, 10, tzinfo=UTC)
-    day = day_number(date(2026, 10, 26))
-    keys = [key for quarter in (86, 90) for key in quarter_hour_keys(96 * day + quarter, day, is_bot=False)]
-    await archive.save(day, {"eel": {CLICKS: 2, **Counter(keys)}})
-    assert figures(await browser.get("/ui/links/eel?period=7d"))["Previous period"] == "1"
-    assert "/eel0 was 1" in text_of(await browser.get("/ui/clicks/compare?code=eel&period=7d"))
+    # The previous week had an extra hour. Its last day is October 27.
+    calendar.now = lambda: datetime(2026, 11, 3, hour, minute, tzinfo=calendar.zone).astimezone(UTC)
+    for day, times in ((26, [(22, 30), (23, 30)]), (27, [(0, 15), (23, 30)])):
+        number = day_number(date(2026, 10, day))
+        quarters = (first_quarter_hour(datetime(2026, 10, day, *time, tzinfo=calendar.zone)) for time in times)
+        keys = [key for quarter in quarters for key in quarter_hour_keys(quarter, number, is_bot=False)]
+        await stats.load([LinkCounts("eel", None, {number: {CLICKS: 2, **Counter(keys)}})])
+    for path in ("/ui/links/eel", "/ui/tags/pets"):
+        assert figures(await browser.get(f"{path}?period=7d"))["Previous period"] == str(previous)
+    assert f"/eel0 was {previous}" in text_of(await browser.get("/ui/clicks/compare?code=eel&period=7d"))
 
 
 async def test_a_single_day_is_shown_by_hour(browser: httpx.AsyncClient, clock: Clock) -> None:

@@ -4,7 +4,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import islice
 
 from urlshortener.analytics.access_record import day_number, quarter_hours_between
@@ -375,12 +375,10 @@ class AnalyticsService:
         found = await self._reader.daily_clicks(codes, days)
         clicks = {code: _daily_people(found.get(code, {}), days) for code in codes}
         if end < start_of_day(before.end, self.calendar.zone):
-            last_day = end.astimezone(self.calendar.zone).date()  # after a clock change, this may be a day earlier
-            wanted = quarter_hours_between(start_of_day(last_day, self.calendar.zone), end)
-            counts = await self._reader.clicks_in_part_of_day(codes, day_number(last_day), wanted)
-            position = (last_day - before.start).days
+            wanted = quarter_hours_between(start_of_day(before.last_day, self.calendar.zone), end)
+            counts = await self._reader.clicks_in_part_of_day(codes, days[-1], wanted)
             for code in codes:
-                clicks[code][position:] = [counts[code]]
+                clicks[code][-1] = counts[code]
         return clicks
 
     def has_previous_clicks(self, before: Period) -> bool:
@@ -391,10 +389,14 @@ class AnalyticsService:
         return start_of_day(period.start, self.calendar.zone) >= self.calendar.first_series_time
 
     def _end_of_comparison(self, period: Period, before: Period) -> datetime:
-        """Return the time in `before` that corresponds to now, or the end of `before` if `period` has ended."""
-        (start, end), (earlier_start, earlier_end) = self.calendar.times(period), self.calendar.times(before)
-        now = self.calendar.now()
-        return earlier_end if end <= now else min(earlier_end, earlier_start + (now - start))
+        """Return the current time of day on the last day of `before`, or the end of `before` if `period` has ended.
+
+        If `before` is shorter than `period`, as February may be, all of it is compared.
+        """
+        now, end = self.calendar.now().astimezone(self.calendar.zone), start_of_day(before.end, self.calendar.zone)
+        if period.end <= now.date():
+            return end
+        return min(end, datetime.combine(before.start + (now.date() - period.start), now.timetz()).astimezone(UTC))
 
     async def daily_people_series(self, codes: Sequence[str], period: Period) -> Mapping[str, Series]:
         """Return the clicks by people on each day, by code. The period must not include merged months.
