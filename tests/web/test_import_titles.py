@@ -59,7 +59,7 @@ async def test_updating_titles_twice_does_not_look_like_a_failure(browser: httpx
     await shorten(browser, "https://example.com/", code="ant")
     page = await check(browser, "url,code,title\nexample.com/,ant,Corrected")
     await update_titles(browser, page)
-    assert "Import finished The titles are already up to date." in text_of(await update_titles(browser, page))
+    assert "Import finished There were no new titles to save." in text_of(await update_titles(browser, page))
 
 
 async def test_a_title_that_was_changed_after_the_preview_is_kept(browser: httpx.AsyncClient, links: Links) -> None:
@@ -83,7 +83,14 @@ async def test_an_invalid_title_is_not_reported_as_a_conflict(browser: httpx.Asy
     page = await check(browser, "url,code,title\nexample.com/,ant,Typed")
     fields = [(name, "x" * 600 if name == "title" else value) for name, value in TableForm(page.text).fields]
     text = text_of(await send(browser, fields, titles=previewed_titles(page)))
-    assert "No titles were updated." in text and "1 row has an error." in text and "since the preview" not in text
+    assert "no new titles to save" in text and "1 row has an error." in text and "since the preview" not in text
+
+
+async def test_a_cleared_title_is_not_reported_as_saved(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="ant", title="Old")
+    page = await check(browser, "url,code,title\nexample.com/,ant,New")
+    fields = [(name, "" if name == "title" else value) for name, value in TableForm(page.text).fields]
+    assert "no new titles to save" in text_of(await send(browser, fields, titles=previewed_titles(page)))
 
 
 async def test_a_long_table_says_that_later_titles_are_not_compared(browser: httpx.AsyncClient) -> None:
