@@ -143,8 +143,20 @@ async def test_no_comparison_is_offered_if_the_previous_days_have_been_merged(
 
 
 async def test_the_page_says_if_the_previous_period_has_no_clicks(browser: httpx.AsyncClient) -> None:
-    assert "no clicks to compare with" in (await browser.get(f"{CAT_AND_DOG}&period=today")).text
-    assert "no clicks to compare with" not in (await browser.get(f"{CAT_AND_DOG}&period=7d")).text
+    notice = "There were no clicks in the previous period"
+    today = await browser.get(f"{CAT_AND_DOG}&period=today")
+    assert f"{notice}: Nov 22, 2026, up to the current time of day." in today.text
+    assert f"{notice}: Nov 21, 2026." in (await browser.get(f"{CAT_AND_DOG}&from=2026-11-22&to=2026-11-22")).text
+    assert notice not in (await browser.get(f"{CAT_AND_DOG}&period=7d")).text
+
+
+async def test_a_link_whose_clicks_began_late_has_their_date_instead_of_a_percentage(
+    browser: httpx.AsyncClient, archive: DayArchive
+) -> None:
+    await archive.save(day_number(date(2026, 10, 20)), {"dog": {CLICKS: 30}})
+    page = await browser.get(f"{CAT_AND_DOG}&period=30d")
+    assert "/dog4 was 30 from Oct 20 /cat3 was 0" in text_of(page)
+    assert follow(page, "Compare the last 7 days instead") == "/ui/clicks/compare?period=7d&code=cat&code=dog#by-link"
 
 
 @pytest.mark.parametrize("calendar", [Calendar(Clock(), RETENTION, ZoneInfo("Europe/Berlin"))])

@@ -26,15 +26,9 @@ from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.clicks_view import PERIODS, View, days_of
-from urlshortener.web.dashboard.comparison import (
-    MIN_FOR_PERCENT,
-    Comparison,
-    format_change,
-    read_comparison,
-    starts_late,
-)
+from urlshortener.web.dashboard.comparison import Comparison, format_change, format_late_start, read_comparison
 from urlshortener.web.dashboard.time_axis import MAX_POINTS, TimeAxis, by_month
-from urlshortener.web.translation import DAY_AND_MONTH, format_date, format_range
+from urlshortener.web.translation import format_range
 
 _DAY = timedelta(days=1)
 _MAX_SCALE_FOR_BARS = 4  # in clicks
@@ -93,16 +87,9 @@ class Clicks:
     @property
     def late_start(self) -> str:
         """The first day with clicks in the previous period, if it is the reason why `change` is empty."""
-        previous = self.series.previous or ()
-        if (
-            self.before is None
-            or self.interval != "day"
-            or sum(previous) < MIN_FOR_PERCENT
-            or not starts_late(previous)
-        ):
+        if self.interval != "day":
             return ""
-        days = (self.before.start + position * _DAY for position, count in enumerate(previous) if count)
-        return next((format_date(day, DAY_AND_MONTH) for day in days), "")
+        return format_late_start(self.series.previous or (), self.before, self.read_at.astimezone(self.zone).date())
 
     @property
     def last_day(self) -> date:

@@ -3,14 +3,14 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import date
+from datetime import date, timedelta
 
 from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.service import AnalyticsService, Series
 from urlshortener.analytics.time_series import Interval
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.time_axis import MAX_POINTS, TimeAxis, by_month
-from urlshortener.web.translation import format_percent
+from urlshortener.web.translation import format_day, format_percent
 
 MAX_GRAPH_LINES = 5
 """More lines would be hard to tell apart. `comparison_clicks.html` has a style for each."""
@@ -18,7 +18,7 @@ MAX_GRAPH_LINES = 5
 MAX_LINKS_WITH_PREVIOUS = 10
 """Larger comparisons leave out the previous period. With 25 links, reading it made the page 33 % slower."""
 
-MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
+_MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +30,7 @@ class Comparison:
     axis: TimeAxis
     current: int | None  # the position of the point that has not ended yet
     previous: Mapping[str, Sequence[int]]  # daily clicks by code; empty if they are unknown or were left out
+    late_starts: Mapping[str, str]  # by code; see `format_late_start`
     is_previous_left_out: bool  # whether they are known, but there are too many links
 
     @property
@@ -74,13 +75,15 @@ async def read_comparison(
     elif interval == "month":
         drawn = {code: by_month(series, calendar.zone) for code, series in drawn.items()}
     is_large = len(codes) > MAX_LINKS_WITH_PREVIOUS
+    previous = {} if is_large else await analytics.previous_clicks(codes, period, before)
     first = next(iter(drawn.values()))
     return Comparison(
         dict(totals.most_common()),
         {code: [count for _, count in series.buckets] for code, series in drawn.items()},
         TimeAxis(first.starts, interval, calendar.zone),
         first.position_at(calendar.now()) if period.end > calendar.today else None,
-        {} if is_large else await analytics.previous_clicks(codes, period, before),
+        previous,
+        {code: format_late_start(counts, before, calendar.today) for code, counts in previous.items()},
         is_large and before is not None and analytics.has_previous_clicks(before),
     )
 
@@ -92,15 +95,23 @@ def format_change(total: int, previous: Sequence[int] | None, interval: Interval
     probably not in use yet.
     """
     before = sum(previous or ())
-    if previous is None or before < MIN_FOR_PERCENT:
+    if previous is None or before < _MIN_FOR_PERCENT:
         return ""
-    if interval == "day" and starts_late(previous):
+    if interval == "day" and _starts_late(previous):
         return ""
     percent = round(100 * (total - before) / before)
     return ("+" if percent > 0 else "") + format_percent(percent)
 
 
-def starts_late(daily_clicks: Sequence[int]) -> bool:
+def format_late_start(daily_clicks: Sequence[int], period: Period | None, today: date) -> str:
+    """Return the first day with clicks in a previous period, if it is the reason why `format_change` is empty."""
+    if period is None or sum(daily_clicks) < _MIN_FOR_PERCENT or not _starts_late(daily_clicks):
+        return ""
+    position = next(position for position, count in enumerate(daily_clicks) if count)
+    return format_day(period.start + timedelta(days=position), today)
+
+
+def _starts_late(daily_clicks: Sequence[int]) -> bool:
     """Return whether the first half of a period has no clicks."""
     return not any(daily_clicks[: (len(daily_clicks) + 1) // 2])
 
