@@ -132,6 +132,15 @@ async def test_only_the_csv_file_has_the_previous_period_for_many_links(browser:
     assert ",pets,1,2," in (await browser.get(follow(page, "Clicks by link and day"))).text
 
 
+async def test_many_links_without_clicks_still_have_the_csv_file(browser: httpx.AsyncClient) -> None:
+    codes = [f"link{number}" for number in range(MAX_LINKS_WITH_PREVIOUS + 1)]
+    for code in codes:
+        await shorten(browser, "https://example.com/", code=code)
+    page = await browser.get("/ui/clicks/compare", params={"code": codes, "period": "7d"})
+    assert "No clicks by people" in page.text and "download the CSV file" in page.text
+    assert "previous_clicks" in (await browser.get(follow(page, "Clicks by link and day"))).text
+
+
 async def test_no_comparison_is_offered_if_the_previous_days_have_been_merged(
     browser: httpx.AsyncClient, archive: DayArchive
 ) -> None:
