@@ -21,8 +21,10 @@ from urlshortener.links.validation import REUSE_FIELDS, NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.csv_export import export_links
-from urlshortener.web.dashboard import HOME
+from urlshortener.web.dashboard import COMPARE, HOME
 from urlshortener.web.dashboard.changes import FailedChange, message_of
+from urlshortener.web.dashboard.clicks_view import View
+from urlshortener.web.dashboard.comparison import MAX_LINKS_WITH_PREVIOUS
 from urlshortener.web.dashboard.downloads import csv_headers
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_counts import ExportedClicks, read_counts
@@ -263,6 +265,7 @@ class ListPages:
             sorts=SORTS,
             periods=LIST_PERIODS,
             next_url=page.next and view.url(after=format_cursor(page.next, view.effective_sort)),
+            comparison_url=_comparison_url(view, page.links),
             origin=origin,
             zone=reader_zone(request),
             now=self._now(),
@@ -324,3 +327,10 @@ def _restored_code(request: Request) -> str | None:
     """Return the code of the link that was just restored, if it was the only one."""
     query = request.query_params
     return query.get("changed") if (query.get("done"), query.get("count")) == ("restore", "1") else None
+
+
+def _comparison_url(view: ListView, links: Sequence[Link]) -> str:
+    """Return the URL that compares the results of a filter, if there are only a few. Otherwise, it is empty."""
+    if not view.is_filtered or view.state == DELETED or view.after or not 1 < len(links) <= MAX_LINKS_WITH_PREVIOUS:
+        return ""
+    return View(COMPARE, view.period, codes=[link.code for link in links]).url()
