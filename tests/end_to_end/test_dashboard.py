@@ -423,6 +423,17 @@ def test_an_outage_shows_an_error_and_keeps_the_page(chromium: Browser, system: 
         expect(page.get_by_label("New link")).to_be_visible()
 
 
+def test_the_warnings_about_health_can_be_copied_with_their_advice(chromium: Browser, system: System) -> None:
+    with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/health")
+        page.get_by_role("button", name="Copy the list").click()
+        expect(page.get_by_role("button", name="Copied")).to_be_visible()
+        paragraphs = page.evaluate("navigator.clipboard.readText()").split("\n\n")
+        assert len(paragraphs) == page.locator(":is(.problems, .notes) dt").count()
+        assert any(re.match("PUBLIC_URL.*\nBefore you share links", paragraph) for paragraph in paragraphs), paragraphs
+
+
 def test_an_invited_admin_invites_a_colleague(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page, new_page(chromium) as other:
         page.goto(pages_of(system) + invite(system, "ana@example.org", "--role", "admin"))
