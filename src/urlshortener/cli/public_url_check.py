@@ -39,7 +39,7 @@ async def check_public_url(settings: Settings) -> list[Finding]:
     """Check that PUBLIC_URL leads to this service, and that its certificate remains valid."""
     url = settings.public_url
     if not url:
-        description = Message("this setting is empty, so short links use the host name of the request")
+        description = Message("this setting is empty, so short links may not work for other people")
         advice = Message(
             "Before you share links, set this environment variable to the public address of the service, "
             "such as `https://go.example.com`. Then restart the service."
