@@ -16,14 +16,14 @@ from tests.web.conftest import RETENTION, Clock, access_event
 from tests.web.pages import change, figures, follow, shorten, sign_in, text_of
 from urlshortener.accounts.people import People
 from urlshortener.analytics.access_record import day_number, first_quarter_hour
-from urlshortener.analytics.calendar import Calendar
+from urlshortener.analytics.calendar import Calendar, Period
 from urlshortener.analytics.day_archive import DayArchive, may_be_archived
 from urlshortener.analytics.day_record import ALL_LINKS, BOTS, CLICKS, quarter_hour_keys
 from urlshortener.analytics.repository import LinkCounts
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import Role
-from urlshortener.web.dashboard.comparison import MAX_LINKS_WITH_PREVIOUS
+from urlshortener.web.dashboard.comparison import MAX_LINKS_WITH_PREVIOUS, format_late_start
 
 CAT_AND_DOG = "/ui/clicks/compare?code=cat&code=dog"
 NOVEMBER_10 = day_number(date(2026, 11, 10))
@@ -183,6 +183,11 @@ async def test_after_a_clock_change_the_previous_period_ends_at_the_current_time
     for path in ("/ui/links/eel", "/ui/tags/pets"):
         assert figures(await browser.get(f"{path}?period=7d"))["Previous period"] == str(previous)
     assert f"/eel0 was {previous}" in text_of(await browser.get("/ui/clicks/compare?code=eel&period=7d"))
+
+
+@pytest.mark.parametrize(("today", "expected"), [(date(2026, 1, 2), "Oct 5"), (date(2026, 11, 23), "Oct 5, 2025")])
+def test_a_late_start_has_a_year_only_if_it_would_be_ambiguous(today: date, expected: str) -> None:
+    assert format_late_start([0, 30], Period(date(2025, 10, 4), date(2025, 10, 6)), today) == expected
 
 
 async def test_a_single_day_is_shown_by_hour(browser: httpx.AsyncClient, clock: Clock) -> None:

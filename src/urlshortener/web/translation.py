@@ -144,12 +144,7 @@ def recent_date(at: datetime, zone: tzinfo, now: datetime) -> str:
         return translate(Message("today, %(time)s", time=format(local, "%H:%M")))
     if (today - local.date()).days == 1:
         return translate(Message("yesterday, %(time)s", time=format(local, "%H:%M")))
-    return format_day(local.date(), today)
-
-
-def format_day(day: date, today: date) -> str:
-    """Format a date. The current year is left out."""
-    return _format_day(day, DAY_AND_MONTH if day.year == today.year else _DATE, _LANGUAGE.get())
+    return _format_day(local.date(), DAY_AND_MONTH if local.year == today.year else _DATE, _LANGUAGE.get())
 
 
 def time_ago(at: datetime, now: datetime) -> str:

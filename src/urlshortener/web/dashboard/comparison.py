@@ -10,7 +10,7 @@ from urlshortener.analytics.service import AnalyticsService, Series
 from urlshortener.analytics.time_series import Interval
 from urlshortener.web.dashboard import chart
 from urlshortener.web.dashboard.time_axis import MAX_POINTS, TimeAxis, by_month
-from urlshortener.web.translation import format_day, format_percent
+from urlshortener.web.translation import DAY_AND_MONTH, format_date, format_percent
 
 MAX_GRAPH_LINES = 5
 """More lines would be hard to tell apart. `comparison_clicks.html` has a style for each."""
@@ -104,11 +104,15 @@ def format_change(total: int, previous: Sequence[int] | None, interval: Interval
 
 
 def format_late_start(daily_clicks: Sequence[int], period: Period | None, today: date) -> str:
-    """Return the first day with clicks in a previous period, if it is the reason why `format_change` is empty."""
+    """Return the first day with clicks in a previous period, if it is the reason why `format_change` is empty.
+
+    The year is included if the day is at least a year ago.
+    """
     if period is None or sum(daily_clicks) < _MIN_FOR_PERCENT or not _starts_late(daily_clicks):
         return ""
     position = next(position for position, count in enumerate(daily_clicks) if count)
-    return format_day(period.start + timedelta(days=position), today)
+    day = period.start + timedelta(days=position)
+    return format_date(day, DAY_AND_MONTH) if (today - day).days < 365 else format_date(day)
 
 
 def _starts_late(daily_clicks: Sequence[int]) -> bool:
