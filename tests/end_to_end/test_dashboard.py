@@ -496,6 +496,7 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
         check_accessibility(page)
         sign_in(page, system)
         check_accessibility(page)
+        page.get_by_label("Shorten a link").fill(TARGET)
         page.get_by_text("Title, tags, expiry").click()
         page.get_by_label("Tags").fill("a tag, " + "a-long-tag-" * 5)
         code = shorten(page)

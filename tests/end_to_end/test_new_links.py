@@ -151,6 +151,20 @@ def test_a_suggested_name_is_accepted_with_one_click(chromium: Browser, system: 
         expect(page.get_by_label("New link")).to_contain_text("/summer-party")
 
 
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_on_a_phone_the_options_appear_when_a_url_is_entered(
+    chromium: Browser, system: System, has_scripts: bool
+) -> None:
+    with new_page(chromium, viewport={"width": 360, "height": 640}, java_script_enabled=has_scripts) as page:
+        sign_in(page, system)
+        options = page.get_by_placeholder("optional name"), page.get_by_text("Campaign (UTM)")
+        for option in options:
+            expect(option).to_be_hidden()
+        page.get_by_label("Shorten a link").fill(TARGET)
+        for option in options:
+            expect(option).to_be_in_viewport()
+
+
 def test_a_corrected_import_shows_its_result_from_the_top(chromium: Browser, system: System) -> None:
     with new_page(chromium, viewport={"width": 360, "height": 640}) as page:
         sign_in(page, system)
