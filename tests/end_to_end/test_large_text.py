@@ -1,0 +1,33 @@
+"""The pages on a phone whose user has doubled the text size."""
+
+from collections.abc import Iterator
+from contextlib import closing
+
+import pytest
+from playwright.sync_api import Browser
+
+from scripts.screenshots import PAGES, PUBLIC_URL, start_with_examples
+from tests.end_to_end.browser import new_page
+from tests.end_to_end.systems import API_KEY, Process
+
+
+@pytest.fixture(scope="module")
+def url() -> Iterator[str]:
+    with closing(Process("run", {"PUBLIC_URL": PUBLIC_URL})) as service:
+        start_with_examples(service)
+        yield service.urls[0]
+
+
+@pytest.mark.parametrize("locale", ["en", "de", "ja"])
+def test_no_page_is_wider_than_the_screen(chromium: Browser, url: str, locale: str) -> None:
+    with new_page(chromium, has_errors=True, viewport={"width": 360, "height": 740}, locale=locale) as page:
+        page.context.new_cdp_session(page).send("Page.setFontSizes", {"fontSizes": {"standard": 32, "fixed": 26}})
+        page.request.post(f"{url}/ui/sign-in", form={"key": API_KEY}, headers={"Origin": url}, max_redirects=0)
+        too_wide = {}
+        for name, path in PAGES.items():
+            page.goto(url + path)
+            assert page.url == url + path
+            assert page.evaluate("getComputedStyle(document.documentElement).fontSize") == "32px"
+            if excess := page.evaluate("document.documentElement.scrollWidth - innerWidth"):
+                too_wide[name] = excess
+        assert not too_wide
