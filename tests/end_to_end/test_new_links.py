@@ -163,6 +163,11 @@ def test_on_a_phone_the_options_appear_when_a_url_is_entered(
         page.get_by_label("Shorten a link").fill(TARGET)
         for option in options:
             expect(option).to_be_in_viewport()
+        name = options[0]
+        name.fill("a")
+        page.get_by_label("Shorten a link").clear()
+        name.press("Backspace")
+        expect(name).to_be_visible()
 
 
 def test_a_corrected_import_shows_its_result_from_the_top(chromium: Browser, system: System) -> None:
