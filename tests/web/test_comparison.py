@@ -79,10 +79,10 @@ async def test_each_link_has_its_own_daily_clicks_without_bots(browser: httpx.As
 @pytest.mark.parametrize(
     ("period", "days_ago", "row"),
     [
-        ("period=today", 1, "/dog4 was 20 -80%"),
-        ("period=7d", 7, "/dog4 was 20"),  # the first half of that period has no clicks
-        ("period=30d", 30, "/dog4 was 20"),
-        ("from=2026-11-22&to=2026-11-22", 2, "/dog0 was 25 -100%"),
+        ("period=today", 1, "/dog4 20 -80%"),
+        ("period=7d", 7, "/dog4 20 –"),  # the first half of that period has no clicks
+        ("period=30d", 30, "/dog4 20 –"),
+        ("from=2026-11-22&to=2026-11-22", 2, "/dog0 25 -100%"),
     ],
 )
 async def test_each_link_is_compared_with_the_same_part_of_the_previous_period(
@@ -119,7 +119,7 @@ async def test_the_ranking_links_to_a_comparison_with_the_previous_period(
     record = {CLICKS: 2, **Counter(quarter_hour_keys(96 * NOVEMBER_10, NOVEMBER_10, is_bot=False) * 2)}
     await archive.save(NOVEMBER_10, {"cat": record, ALL_LINKS: record})
     page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare with the previous period"))
-    assert "/dog4 was 0 /cat1 was 2" in text_of(page) and "A link has no percentage if" in page.text
+    assert "/dog4 0 – /cat1 2 –" in text_of(page) and "too few clicks" in page.text
     assert "Compare with the previous period" not in (await browser.get(f"{path}?period=today")).text
 
 
@@ -159,12 +159,12 @@ async def test_the_page_says_if_the_previous_period_has_no_clicks(browser: httpx
     assert notice not in (await browser.get(f"{CAT_AND_DOG}&period=7d")).text
 
 
-async def test_a_link_whose_clicks_began_late_has_their_date_instead_of_a_percentage(
-    browser: httpx.AsyncClient, archive: DayArchive
-) -> None:
+async def test_the_page_gives_each_reason_for_a_missing_trend(browser: httpx.AsyncClient, archive: DayArchive) -> None:
     await archive.save(day_number(date(2026, 10, 20)), {"dog": {CLICKS: 30}})
     page = await browser.get(f"{CAT_AND_DOG}&period=30d")
-    assert "/dog4 was 30 from Oct 20 /cat3 was 0" in text_of(page)
+    assert "/dog4 30 – /cat3 0 –" in text_of(page)
+    assert "/dog (no clicks until Oct 20)" in page.text and "too few clicks" in page.text
+    assert "too few clicks" not in (await browser.get("/ui/clicks/compare?code=dog&period=30d")).text
     assert follow(page, "Compare the last 7 days instead") == "/ui/clicks/compare?period=7d&code=cat&code=dog#by-link"
 
 
@@ -182,7 +182,7 @@ async def test_after_a_clock_change_the_previous_period_ends_at_the_current_time
         await stats.load([LinkCounts("eel", None, {number: {CLICKS: 2, **Counter(keys)}})])
     for path in ("/ui/links/eel", "/ui/tags/pets"):
         assert figures(await browser.get(f"{path}?period=7d"))["Previous period"] == str(previous)
-    assert f"/eel0 was {previous}" in text_of(await browser.get("/ui/clicks/compare?code=eel&period=7d"))
+    assert f"/eel0 {previous} " in text_of(await browser.get("/ui/clicks/compare?code=eel&period=7d"))
 
 
 @pytest.mark.parametrize(("today", "expected"), [(date(2026, 1, 2), "Oct 5"), (date(2026, 11, 23), "Oct 5, 2025")])
