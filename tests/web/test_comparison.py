@@ -232,13 +232,13 @@ async def test_the_graph_has_the_five_most_clicked_links_and_the_table_has_all(b
 
 
 async def test_a_few_search_results_can_be_compared(browser: httpx.AsyncClient) -> None:
-    page = await browser.get(follow(await browser.get("/ui?q=pets&period=7d"), "Compare these links"))
+    page = await browser.get(follow(await browser.get("/ui?q=pets&period=7d"), "Compare"))
     assert sorted(page.url.params.get_list("code")) == ["cat", "dog", "eel"] and page.url.params["period"] == "7d"
     for query in ("", "q=cat"):
-        assert "Compare these links" not in (await browser.get(f"/ui?{query}")).text
+        assert ">Compare</a>" not in (await browser.get(f"/ui?{query}")).text
     for number in range(MAX_LINKS_WITH_PREVIOUS - 2):
         await shorten(browser, "https://example.com/", code=f"link{number}", tags="pets")
-    assert "Compare these links" not in (await browser.get("/ui?q=pets")).text
+    assert ">Compare</a>" not in (await browser.get("/ui?q=pets")).text
 
 
 async def test_links_are_added_and_removed(browser: httpx.AsyncClient) -> None:

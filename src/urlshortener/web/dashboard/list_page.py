@@ -330,7 +330,7 @@ def _restored_code(request: Request) -> str | None:
 
 
 def _comparison_url(view: ListView, links: Sequence[Link]) -> str:
-    """Return the URL that compares the results of a filter, if there are only a few. Otherwise, it is empty."""
+    """Return the URL for comparing the filtered links, or an empty string if there are too few or too many."""
     if not view.is_filtered or view.state == DELETED or view.after or not 1 < len(links) <= MAX_LINKS_WITH_PREVIOUS:
         return ""
     return View(COMPARE, view.period, codes=[link.code for link in links]).url()
