@@ -643,7 +643,7 @@ async def test_the_order_of_the_tags_is_in_the_url(campaign: httpx.AsyncClient, 
     database = SqliteDatabase(tmp_path / "links.db", is_shared=True)
     await LinkClicks(database).save([LinkStats("cat", 5, 0, 5, clock.at), LinkStats("dog", 1, 0, 1, clock.at)])
     await database.close()
-    by_clicks = await campaign.get(follow(await campaign.get("/ui/tags"), "Clicks in total"))
+    by_clicks = await campaign.get(follow(await campaign.get("/ui/tags"), "Total clicks"))
     assert re.findall('<th scope="row"><a [^>]*>([^<]+)', by_clicks.text) == ["spring sale", "pets"]
     assert "sort=clicks" in follow(by_clicks, "7 days")
     by_name = await campaign.get(follow(by_clicks, "Tag"))
