@@ -10,6 +10,8 @@ from scripts.screenshots import PAGES, PUBLIC_URL, start_with_examples
 from tests.end_to_end.browser import new_page
 from tests.end_to_end.systems import API_KEY, Process
 
+OPEN_DETAILS = "isOpen => document.querySelectorAll('details').forEach(details => { details.open ||= isOpen; })"
+
 
 @pytest.fixture(scope="module")
 def url() -> Iterator[str]:
@@ -28,6 +30,8 @@ def test_no_page_is_wider_than_the_screen(chromium: Browser, url: str, locale: s
             page.goto(url + path)
             assert page.url == url + path
             assert page.evaluate("getComputedStyle(document.documentElement).fontSize") == "32px"
-            if excess := page.evaluate("document.documentElement.scrollWidth - innerWidth"):
-                too_wide[name] = excess
+            for is_open in (False, True):
+                page.evaluate(OPEN_DETAILS, is_open)
+                if excess := page.evaluate("document.documentElement.scrollWidth - innerWidth"):
+                    too_wide[name, is_open] = excess
         assert not too_wide
