@@ -163,7 +163,7 @@ async def test_the_page_gives_each_reason_for_a_missing_trend(browser: httpx.Asy
     await archive.save(day_number(date(2026, 10, 20)), {"dog": {CLICKS: 30}})
     page = await browser.get(f"{CAT_AND_DOG}&period=30d")
     assert "/dog4 30 – /cat3 0 –" in text_of(page)
-    assert "/dog (no clicks until Oct 20)" in page.text and "too few clicks" in page.text
+    assert "/dog (no clicks before Oct 20)" in page.text and "too few clicks" in page.text
     assert "too few clicks" not in (await browser.get("/ui/clicks/compare?code=dog&period=30d")).text
     assert follow(page, "Compare the last 7 days instead") == "/ui/clicks/compare?period=7d&code=cat&code=dog#by-link"
 
