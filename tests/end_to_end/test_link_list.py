@@ -620,11 +620,11 @@ def test_tag_fields_also_suggest_tags_that_are_not_on_the_page(chromium: Browser
 
 def test_on_a_phone_the_search_is_cleared_in_its_field(chromium: Browser, system: System) -> None:
     with new_page(chromium, viewport={"width": 360, "height": 640}) as page:
-        rows = open_list(page, system, 1)
-        page.goto(f"{pages_of(system)}/ui?q=giraffe")
-        expect(rows).to_have_count(0)
-        expect(page.get_by_role("link", name="Remove the filter")).to_be_hidden()
+        open_list(page, system, 1)
+        page.goto(f"{pages_of(system)}/ui?q=example")
+        chip = page.get_by_role("link", name="Remove the filter", include_hidden=True)
+        expect(chip).to_have_count(1)
+        expect(chip).to_be_hidden()
         search = page.get_by_role("searchbox")
         search.click(position={"x": search.evaluate("field => field.offsetWidth") - 17, "y": 16})
-        expect(search).to_have_value("")
-        expect(rows.first).to_be_visible()
+        expect(page).to_have_url(f"{pages_of(system)}/ui")
