@@ -8,7 +8,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.web.conftest import Clock, Links
+from tests.web.conftest import API_KEY, Clock, Links
 from tests.web.pages import created_code, follow, found, save, shorten, text_of
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
@@ -36,6 +36,14 @@ async def test_a_new_link_is_shown_with_its_short_url(browser: httpx.AsyncClient
     assert f"http://s.example/{code}" in page
     assert "https://example.com/a%20page" in page
     assert "A page" in page
+
+
+async def test_a_new_link_has_a_warning_if_it_only_works_locally(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    warning, local = "only works on this computer", "http://localhost:8080"
+    await browser.post(f"{local}/ui/sign-in", data={"key": API_KEY}, headers={"Origin": local})
+    assert warning in (await browser.get(f"{local}/ui?created=cat")).text
+    assert warning not in (await browser.get("/ui?created=cat")).text
 
 
 async def test_https_is_added_to_an_address_without_scheme(browser: httpx.AsyncClient) -> None:
