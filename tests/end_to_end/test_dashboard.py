@@ -429,7 +429,8 @@ def test_the_warnings_about_health_can_be_copied_with_their_advice(chromium: Bro
         page.goto(f"{pages_of(system)}/ui/health")
         page.get_by_role("button", name="Copy problems").click()
         expect(page.get_by_role("button", name="Copied")).to_be_visible()
-        paragraphs = page.evaluate("navigator.clipboard.readText()").split("\n\n")
+        heading, *paragraphs = page.evaluate("navigator.clipboard.readText()").split("\n\n")
+        assert heading == f"url-shortener ({pages_of(system).removeprefix('http://')})"
         assert len(paragraphs) == page.locator(":is(.problems, .notes) dt").count()
         assert any(re.match("PUBLIC_URL.*\nBefore you share links", paragraph) for paragraph in paragraphs), paragraphs
 

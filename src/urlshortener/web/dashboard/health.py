@@ -36,6 +36,7 @@ class HealthPage:
             findings={level.name: [f for f in findings if f.level is level] for level in Level},
             no_clicks_missing=any(f.subject == MISSING_CLICKS and f.level is Level.OK for f in findings),
             waiting=waiting,
+            host=request.url.netloc,
             command=shlex.join([sys.executable, "-m", "urlshortener"]),
         )
 
