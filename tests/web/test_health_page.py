@@ -15,6 +15,8 @@ from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.health import HealthPage
 from urlshortener.web.dashboard.render import PRINCIPAL
 
+SCOPE = {"type": "http", "path": "/ui/health", "headers": [(b"host", b"go.example")]}
+
 
 async def test_admins_see_problems_and_how_to_fix_them(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings += [
@@ -71,7 +73,7 @@ async def test_the_checks_run_once_for_all_who_look_at_the_page() -> None:
         return [ok("links", "answers")]
 
     page = HealthPage(examine, AsyncMock(return_value=0))
-    request, ana = Request({"type": "http"}), Principal("ana", Role.ADMIN)
+    request, ana = Request(SCOPE), Principal("ana", Role.ADMIN)
     PRINCIPAL.set(ana)
     await asyncio.gather(*(page.show(request, ana) for _ in range(3)))
     assert runs == 1
@@ -88,7 +90,7 @@ async def test_the_checks_run_once_for_all_who_look_at_the_page() -> None:
 async def test_waiting_clicks_are_shown(result: int | Exception | None, shown: str) -> None:
     page = HealthPage(AsyncMock(return_value=[]), AsyncMock(side_effect=[result]))
     PRINCIPAL.set(ana := Principal("ana", Role.ADMIN))
-    assert shown.encode() in (await page.show(Request({"type": "http"}), ana)).body
+    assert shown.encode() in (await page.show(Request(SCOPE), ana)).body
 
 
 async def test_with_a_warning_the_page_does_not_say_that_everything_works(
