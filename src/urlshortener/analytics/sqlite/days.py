@@ -6,7 +6,6 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain
-from typing import TypeVar
 
 import msgspec
 
@@ -17,6 +16,7 @@ from urlshortener.analytics.day_record import (
     CLICKS,
     TOP_LINKS,
     VISITORS,
+    DayClicks,
     DayRecord,
     add_values,
     in_space,
@@ -27,10 +27,10 @@ from urlshortener.analytics.sqlite.bulk_insert import execute_with_rows
 from urlshortener.analytics.sqlite.deduplication import to_json
 
 DayAndCode = tuple[int, str]
-Decoded = TypeVar("Decoded")
 
 _decode_record = msgspec.json.Decoder(dict[str, int]).decode
 _split_records = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_decode_clicks = msgspec.json.Decoder(dict[str, tuple[int | None, int | None]]).decode
 _RECORDS_IN_A_STEP = 1_000  # limits the memory that a large batch needs
 _EMPTY = msgspec.Raw(b"{}")
 
@@ -47,9 +47,11 @@ WITH RECURSIVE days (day) AS (
 )
 SELECT day, clicks FROM days JOIN day_values USING (day) WHERE code = ? AND day <= ?
 """
-_FIND_RECORDS = """
-SELECT code, day, clicks FROM day_values
-WHERE day IN (SELECT value FROM json_each(?)) AND code IN (SELECT value FROM json_each(?))
+_OF_LINKS = "FROM day_values WHERE day IN (SELECT value FROM json_each(?)) AND code IN (SELECT value FROM json_each(?))"
+_FIND_RECORDS = f"SELECT code, day, clicks {_OF_LINKS}"
+# One row for each day. More rows would wait for the GIL too often, and decoding a single row would hold it too long.
+_FIND_CLICKS = f"""
+SELECT day, json_group_object(code, json_extract(clicks, '$.{CLICKS}', '$.{BOTS}')) {_OF_LINKS} GROUP BY day
 """
 _OLDEST_CLOSED_DAY = """
 SELECT day, code, clicks FROM day_values
@@ -141,15 +143,28 @@ def find_days(connection: sqlite3.Connection, code: str, first: int, last: int) 
 
 
 def find_records(
-    connection: sqlite3.Connection, codes: Collection[str], first: int, last: int, record_type: type[Decoded]
-) -> Mapping[str, Mapping[int, Decoded]]:
-    """Return the records of several links by code and day, from `first` to `last` inclusive, decoded as this type."""
-    decode = msgspec.json.Decoder(record_type).decode
-    found: defaultdict[str, dict[int, Decoded]] = defaultdict(dict)
-    days = to_json(list(range(first, last + 1)))
-    for code, day, text in connection.execute(_FIND_RECORDS, (days, to_json(list(codes)))):
-        found[code][day] = decode(text)
+    connection: sqlite3.Connection, codes: Collection[str], first: int, last: int
+) -> Mapping[str, Mapping[int, DayRecord]]:
+    """Return the records of several links by code and day, from `first` to `last` inclusive."""
+    found: defaultdict[str, dict[int, DayRecord]] = defaultdict(dict)
+    for code, day, text in connection.execute(_FIND_RECORDS, _days_and_codes(first, last, codes)):
+        found[code][day] = _decode_record(text)
     return found
+
+
+def find_clicks(
+    connection: sqlite3.Connection, codes: Collection[str], first: int, last: int
+) -> Mapping[str, Mapping[int, DayClicks]]:
+    """Like `find_records`, but return only the clicks."""
+    found: defaultdict[str, dict[int, DayClicks]] = defaultdict(dict)
+    for day, text in connection.execute(_FIND_CLICKS, _days_and_codes(first, last, codes)):
+        for code, (clicks, bots) in _decode_clicks(text).items():
+            found[code][day] = DayClicks(clicks or 0, bots or 0)
+    return found
+
+
+def _days_and_codes(first: int, last: int, codes: Collection[str]) -> tuple[str, str]:
+    return to_json(list(range(first, last + 1))), to_json(list(codes))
 
 
 def find_closed_day(

@@ -42,6 +42,7 @@ from urlshortener.analytics.sqlite.days import (
     DayAndCode,
     count_days,
     delete_records,
+    find_clicks,
     find_closed_day,
     find_days,
     find_records,
@@ -169,7 +170,7 @@ class SqliteAnalytics:
     async def clicks_by_day(
         self, codes: Collection[str], first: int, last: int
     ) -> Mapping[str, Mapping[int, DayClicks]]:
-        return await self._read(lambda connection: find_records(connection, codes, first, last, DayClicks))
+        return await self._read(lambda connection: find_clicks(connection, codes, first, last))
 
     async def top(self, limit: int, offset: int) -> StatsPage:
         return await self._read(lambda connection: _page(connection, limit, offset))
@@ -180,7 +181,7 @@ class SqliteAnalytics:
     async def records_by_day(
         self, codes: Collection[str], first: int, last: int
     ) -> Mapping[str, Mapping[int, DayRecord]]:
-        return await self._read(lambda connection: find_records(connection, codes, first, last, dict[str, int]))
+        return await self._read(lambda connection: find_records(connection, codes, first, last))
 
     async def earlier_quarter_hours(self, code: str, quarter_hours: range) -> Mapping[int, int]:
         first_day, last_day = quarter_hours.start // QUARTER_HOURS_PER_DAY, quarter_hours.stop // QUARTER_HOURS_PER_DAY
