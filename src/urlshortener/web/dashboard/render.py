@@ -64,6 +64,7 @@ _STEP_SECONDS = 0.00025
 _TYPES = {
     "script.js": "text/javascript",
     "branding.js": "text/javascript",
+    "import.js": "text/javascript",
     "live.js": "text/javascript",
     "password.js": "text/javascript",
     "style.css": "text/css",

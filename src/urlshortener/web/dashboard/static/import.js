@@ -1,0 +1,24 @@
+// The preview of an import. The form before it loads this file too, so that it is ready in time.
+
+// Choosing a column updates the preview of an import, except by keyboard: each arrow key would send a request.
+let isChoosingByKeyboard = false;
+for (const name of ["keydown", "pointerdown"]) {
+  document.addEventListener(name, () => { isChoosingByKeyboard = name === "keydown"; });
+}
+document.addEventListener("change", ({ target }) => {
+  if (target.matches("[name^=column-]") && !isChoosingByKeyboard) document.getElementById("update-preview").click();
+});
+
+// The table of an import keeps its position while it is corrected. The page after it begins at the top.
+document.addEventListener("htmx:afterSettle", ({ detail }) => {
+  if (detail.requestConfig?.elt.matches("form:has(.cells)") && !document.querySelector(".cells")) scrollTo(0, 0);
+});
+
+// The error of a cell no longer applies after it is edited.
+document.addEventListener("input", ({ target }) => {
+  if (!target.matches(".cells [aria-invalid]")) return;
+  for (const name of ["aria-invalid", "aria-describedby"]) target.removeAttribute(name);
+  target.nextElementSibling.style.visibility = "hidden"; // without moving the next rows
+  if (document.querySelector(".cells [aria-invalid]")) return;
+  for (const outdated of document.querySelectorAll("#errors, #error-count, [name=valid]")) outdated.style.visibility = "hidden";
+});
