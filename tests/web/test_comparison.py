@@ -297,7 +297,8 @@ async def test_a_viewer_compares_the_most_clicked_links(browser: httpx.AsyncClie
 
 
 async def test_an_admin_who_shares_the_page_can_invite_a_colleague(browser: httpx.AsyncClient) -> None:
-    assert follow(await browser.get(CAT_AND_DOG), "Invite a colleague") == "/ui/people"
+    form = await browser.get(follow(await browser.get(CAT_AND_DOG), "Invite a colleague"))
+    assert re.findall(r'<option value="(\w+)" selected', form.text.partition('name="email"')[2])[0] == "viewer"
 
 
 async def test_a_refresh_sends_the_clicks_only_if_they_have_changed(

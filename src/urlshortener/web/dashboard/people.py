@@ -44,10 +44,11 @@ class PeoplePages:
         self._public_url = public_url
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show all people, and a form to invite one."""
+        """Show all people, and a form to invite one. The query parameter `role` preselects a role."""
         query = request.query_params
         removed = "" if may_be_forged(request) else query.get("removed", "")
-        return await self._page(request, principal, {}, saved=query.get("saved", ""), removed=removed)
+        form = {"role": query["role"]} if query.get("role") in ROLE_DESCRIPTIONS else {}
+        return await self._page(request, principal, form, saved=query.get("saved", ""), removed=removed)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Invite or remove a person, or change their role. With the field `own`, open the invitation at once."""
