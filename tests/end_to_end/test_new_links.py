@@ -141,6 +141,16 @@ def test_a_phone_shows_a_short_form_above_search_results(chromium: Browser, syst
         expect(page.get_by_label("New link")).to_be_visible()
 
 
+def test_on_a_phone_search_results_replace_the_new_link(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        code = shorten(page)
+        page.get_by_role("searchbox").fill(code)
+        expect(page.get_by_label("New link")).to_be_hidden()
+        expect(page.get_by_role("link", name=code, exact=True)).to_be_in_viewport()
+        expect(page.get_by_role("searchbox")).to_be_in_viewport()
+
+
 def test_a_suggested_name_is_accepted_with_one_click(chromium: Browser, system: System) -> None:
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)

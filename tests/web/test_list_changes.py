@@ -344,6 +344,15 @@ async def test_a_search_for_the_code_of_a_deleted_link_leads_to_who_deleted_it(b
     assert "admin deleted dog" in text_of(await browser.get(follow(deleted, "deleted today, 10:00")))
 
 
+async def test_a_search_for_the_code_of_a_deleted_link_offers_to_restore_it(browser: httpx.AsyncClient) -> None:
+    await change(browser, action="delete", code="dog")
+    page = await browser.get("/ui?q=/dog")
+    [path] = re.findall(r'action="(/ui/change[^"]*)"', page.text)
+    restored = await change(browser, path, action="restore", code=hidden_fields(page)["code"])
+    result = await browser.get(restored.headers["Location"])
+    assert "Restored /dog." in text_of(result) and 'href="/ui/links/dog"' in result.text.partition('class="links"')[2]
+
+
 async def test_the_changed_links_show_their_new_target_after_expiry(browser: httpx.AsyncClient) -> None:
     done = await change(browser, action="set_expiry", end="2030-01-01", expired_url="a.example", code=["cat1", "dog"])
     assert (await result_of(browser, done)).count("Target after expiry: https://a.example/") == 2
