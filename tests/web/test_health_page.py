@@ -52,15 +52,13 @@ async def test_the_page_says_that_everything_works(browser: httpx.AsyncClient, f
 async def test_the_page_begins_with_a_summary(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings += [ok(MISSING_CLICKS, "none"), error("clock", "wrong")]
     page = text_of(await browser.get("/ui/health"))
-    assert (
-        "1 check failed 1 check passed No clicks are missing No clicks are waiting Watch clicks live Needs attention"
-        in page
-    )
+    assert "1 check failed 1 check passed All clicks have been counted. Watch clicks live Needs attention" in page
 
 
 async def test_missing_clicks_are_not_denied(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
     findings += [ok("links", "answers"), error(MISSING_CLICKS, "7")]
-    assert "No clicks are missing" not in text_of(await browser.get("/ui/health"))
+    page = text_of(await browser.get("/ui/health"))
+    assert "No clicks are missing" not in page and "All clicks have been counted" not in page
 
 
 async def test_the_checks_run_once_for_all_who_look_at_the_page() -> None:
@@ -88,9 +86,10 @@ async def test_the_checks_run_once_for_all_who_look_at_the_page() -> None:
     ],
 )
 async def test_waiting_clicks_are_shown(result: int | Exception | None, shown: str) -> None:
-    page = HealthPage(AsyncMock(return_value=[]), AsyncMock(side_effect=[result]))
+    page = HealthPage(AsyncMock(return_value=[ok(MISSING_CLICKS, "none")]), AsyncMock(side_effect=[result]))
     PRINCIPAL.set(ana := Principal("ana", Role.ADMIN))
-    assert shown.encode() in (await page.show(Request(SCOPE), ana)).body
+    body = (await page.show(Request(SCOPE), ana)).body
+    assert shown.encode() in body and b"No clicks are missing" in body and b"All clicks have been counted" not in body
 
 
 async def test_with_a_warning_the_page_does_not_say_that_everything_works(
