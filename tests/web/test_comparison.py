@@ -168,6 +168,21 @@ async def test_the_page_gives_each_reason_for_a_missing_trend(browser: httpx.Asy
     assert follow(page, "Compare the last 7 days instead") == "/ui/clicks/compare?period=7d&code=cat&code=dog#by-link"
 
 
+@pytest.mark.parametrize("previous", [0, 30])
+async def test_a_new_link_has_the_trend_of_the_last_7_days(
+    browser: httpx.AsyncClient, archive: DayArchive, previous: int
+) -> None:
+    await archive.save(day_number(date(2026, 10, 20)), {"dog": {CLICKS: previous}})
+    await archive.save(NOVEMBER_10 + 1, {"dog": {CLICKS: 20}})
+    page = await browser.get(f"{CAT_AND_DOG}&period=30d")
+    assert f"/dog24 {previous} -80% 7-day trend /cat3 0 –" in text_of(page)
+    assert "/dog24 -80% 7-day trend" in text_of(page), "the legend has it too"
+    assert "would be misleading" not in page.text and "too few clicks" in page.text
+    week = await browser.get(follow(page, "Compare the last 7 days instead"))
+    assert "/dog4 20 -80% /cat" in text_of(week) and "7-day trend" not in week.text
+    assert "too few clicks" not in (await browser.get("/ui/clicks/compare?code=dog&period=30d")).text
+
+
 @pytest.mark.parametrize("calendar", [Calendar(Clock(), RETENTION, ZoneInfo("Europe/Berlin"))])
 @pytest.mark.parametrize(("hour", "minute", "previous"), [(0, 10, 2), (0, 20, 3), (23, 10, 3), (23, 40, 4)])
 async def test_after_a_clock_change_the_previous_period_ends_at_the_current_time_of_day(

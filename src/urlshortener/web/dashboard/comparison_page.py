@@ -18,6 +18,7 @@ from urlshortener.web.dashboard.click_tables import clicked_links, table_by_link
 from urlshortener.web.dashboard.clicks import ClicksReader, format_period, time_limit
 from urlshortener.web.dashboard.clicks_part import refresh, with_version
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
+from urlshortener.web.dashboard.comparison import Comparison
 from urlshortener.web.dashboard.downloads import MAX_DOWNLOAD_SECONDS, csv_download
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import LINKS_ON_A_PAGE, ListView
@@ -93,10 +94,12 @@ class ComparisonPage:
         self, request: Request, view: View, links: Mapping[str, Link], *, has_missing_links: bool
     ) -> str:
         period, before = self._clicks.periods(view, is_group=True)
+        shown = await self._clicks.compare(view.codes, period, before) if view.codes else None
         part = await render_text(
             "comparison_clicks.html",
             view=view,
-            shown=await self._clicks.compare(view.codes, period, before) if view.codes else None,
+            shown=shown,
+            weekly_changes=await self._weekly_changes(view, shown) if shown and view.period == "30d" else {},
             links=links,
             has_missing_links=has_missing_links,
             period=period,
@@ -105,6 +108,13 @@ class ComparisonPage:
             zone=reader_zone(request),
         )
         return with_version(part)
+
+    async def _weekly_changes(self, view: View, shown: Comparison) -> Mapping[str, str]:
+        """Return the trends of the last 7 days, by code, for links that are too new to have one in this view."""
+        codes = [code for code, change in shown.changes.items() if not change and shown.totals[code]]
+        periods = self._clicks.periods(replace(view, period="7d"), is_group=True)
+        week = await self._clicks.compare(codes, *periods) if codes else None
+        return {code: change for code, change in week.changes.items() if change} if week else {}
 
     async def _suggest(self, principal: Principal, search: str, chosen: Sequence[str]) -> Sequence[Link]:
         """Return the newest links that match. Without a search, suggest links only until there are two to compare."""
