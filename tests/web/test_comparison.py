@@ -165,22 +165,25 @@ async def test_the_page_gives_each_reason_for_a_missing_trend(browser: httpx.Asy
     assert "/dog4 30 – /cat3 0 –" in text_of(page)
     assert "/dog (no clicks before Oct 20)" in page.text and "too few clicks" in page.text
     assert "too few clicks" not in (await browser.get("/ui/clicks/compare?code=dog&period=30d")).text
-    assert follow(page, "Compare the last 7 days instead") == "/ui/clicks/compare?period=7d&code=cat&code=dog#by-link"
+    assert "Last 7 days" not in page.text, "that period has no trend either"
 
 
-@pytest.mark.parametrize("previous", [0, 30])
-async def test_a_new_link_has_the_trend_of_the_last_7_days(
-    browser: httpx.AsyncClient, archive: DayArchive, previous: int
+@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 – /cat")])
+async def test_a_link_without_a_trend_has_a_second_row_for_the_last_7_days(
+    browser: httpx.AsyncClient, archive: DayArchive, previous: int, row: str
 ) -> None:
     await archive.save(day_number(date(2026, 10, 20)), {"dog": {CLICKS: previous}})
     await archive.save(NOVEMBER_10 + 1, {"dog": {CLICKS: 20}})
-    page = await browser.get(f"{CAT_AND_DOG}&period=30d")
-    assert f"/dog24 {previous} -80% 7-day trend /cat3 0 –" in text_of(page)
-    assert "/dog24 -80% 7-day trend" in text_of(page), "the legend has it too"
-    assert "would be misleading" not in page.text and "too few clicks" in page.text
-    week = await browser.get(follow(page, "Compare the last 7 days instead"))
-    assert "/dog4 20 -80% /cat" in text_of(week) and "7-day trend" not in week.text
-    assert "too few clicks" not in (await browser.get("/ui/clicks/compare?code=dog&period=30d")).text
+    month, _, week = text_of(await browser.get(f"{CAT_AND_DOG}&period=30d")).partition("Last 7 days")
+    assert row in month and "-80%" not in month
+    assert "/dog4 20 -80%" in week and "/cat" not in week
+    page = text_of(await browser.get(f"{CAT_AND_DOG}&period=7d"))
+    assert "/dog4 20 -80%" in page and "Last 7 days" not in page
+
+
+async def test_the_legend_has_the_trend_of_each_link(browser: httpx.AsyncClient, archive: DayArchive) -> None:
+    await archive.save(day_number(date(2026, 10, 1)), {"dog": {CLICKS: 40}})
+    assert "/cat3 /dog4 -90%" in text_of(await browser.get(f"{CAT_AND_DOG}&period=30d"))
 
 
 @pytest.mark.parametrize("calendar", [Calendar(Clock(), RETENTION, ZoneInfo("Europe/Berlin"))])

@@ -99,7 +99,7 @@ class ComparisonPage:
             "comparison_clicks.html",
             view=view,
             shown=shown,
-            weekly_changes=await self._weekly_changes(view, shown) if shown and view.period == "30d" else {},
+            last_week=await self._compare_last_week(view, shown) if shown and view.period == "30d" else None,
             links=links,
             has_missing_links=has_missing_links,
             period=period,
@@ -109,12 +109,11 @@ class ComparisonPage:
         )
         return with_version(part)
 
-    async def _weekly_changes(self, view: View, shown: Comparison) -> Mapping[str, str]:
-        """Return the trends of the last 7 days, by code, for links that are too new to have one in this view."""
+    async def _compare_last_week(self, view: View, shown: Comparison) -> Comparison | None:
+        """Compare the last 7 days of the links that have clicks, but no trend. Return None if there are none."""
         codes = [code for code, change in shown.changes.items() if not change and shown.totals[code]]
         periods = self._clicks.periods(replace(view, period="7d"), is_group=True)
-        week = await self._clicks.compare(codes, *periods) if codes else None
-        return {code: change for code, change in week.changes.items() if change} if week else {}
+        return await self._clicks.compare(codes, *periods) if codes else None
 
     async def _suggest(self, principal: Principal, search: str, chosen: Sequence[str]) -> Sequence[Link]:
         """Return the newest links that match. Without a search, suggest links only until there are two to compare."""
