@@ -32,7 +32,7 @@ async def test_the_page_shows_clicks_and_systems_also_during_an_outage(
     page = text_of(await browser.get("/ui/live"))
     assert "Counting is up to date" in page and "Clicks today3" in page
     assert "Redirected 3 Waiting to be counted 0 Counted 3 Redis ok" in page
-    assert "3 clicks in the last 24 hours" in page
+    assert "Last 24 hours3 " in page
 
     assert "data-problem" not in (await browser.get("/ui/live")).text
 
@@ -114,7 +114,7 @@ async def test_bots_are_shown_separately_as_on_the_other_pages(
     await stats.record([access_event("cat", number, earlier, user_agent="curl/8.0") for number in range(5)])
     await stats.record([access_event("dog", 5, clock.at)])
     page = await browser.get("/ui/live")
-    assert "Clicks today1 Bots (not included)5" in text_of(page) and "Counted 6" in text_of(page)
+    assert "Clicks today1 Last 24 hours1 Bots today (not included)5" in text_of(page) and "Counted 6" in text_of(page)
     assert re.findall(r"/[a-z]+\d", text_of(page).partition("Most clicked today")[2]) == ["/dog1"]
     assert re.findall(r"M(\d+)\.", page.text.partition("card today")[2].partition("</svg>")[0]) == ["23"]
 
