@@ -47,11 +47,14 @@ WITH RECURSIVE days (day) AS (
 )
 SELECT day, clicks FROM days JOIN day_values USING (day) WHERE code = ? AND day <= ?
 """
-_OF_LINKS = "FROM day_values WHERE day IN (SELECT value FROM json_each(?)) AND code IN (SELECT value FROM json_each(?))"
-_FIND_RECORDS = f"SELECT code, day, clicks {_OF_LINKS}"
-# One row for each day. More rows would wait for the GIL too often, and decoding a single row would hold it too long.
+_FROM_DAYS_AND_CODES = """
+FROM day_values WHERE day IN (SELECT value FROM json_each(?)) AND code IN (SELECT value FROM json_each(?))
+"""
+_FIND_RECORDS = f"SELECT code, day, clicks {_FROM_DAYS_AND_CODES}"
+# One row per day. The driver waits for the GIL after each row, but decoding all days at once would hold it too long.
 _FIND_CLICKS = f"""
-SELECT day, json_group_object(code, json_extract(clicks, '$.{CLICKS}', '$.{BOTS}')) {_OF_LINKS} GROUP BY day
+SELECT day, json_group_object(code, json_extract(clicks, '$.{CLICKS}', '$.{BOTS}')) {_FROM_DAYS_AND_CODES}
+GROUP BY day
 """
 _OLDEST_CLOSED_DAY = """
 SELECT day, code, clicks FROM day_values

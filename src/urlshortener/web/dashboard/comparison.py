@@ -30,7 +30,7 @@ class Comparison:
     axis: TimeAxis
     current: int | None  # the position of the point that has not ended yet
     previous: Mapping[str, Sequence[int]]  # daily clicks by code; empty if they are unknown or were left out
-    late_starts: Mapping[str, str]  # the first day with clicks by code, if it was late; see `format_late_start`
+    late_starts: Mapping[str, str]  # by code; see `format_late_start`
     is_previous_left_out: bool  # whether they are known, but there are too many links
 
     @property

@@ -1,4 +1,4 @@
-// The preview of an import. The form before it loads this file too, so that it is ready in time.
+// The preview of an import. The upload form also loads this script, so it is ready when the preview appears.
 
 // Choosing a column updates the preview of an import, except by keyboard: each arrow key would send a request.
 let isChoosingByKeyboard = false;
