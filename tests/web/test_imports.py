@@ -155,6 +155,15 @@ async def test_rows_without_a_code_can_be_left_out_if_their_target_has_a_link(br
     assert created[1]["code"] == "other"
 
 
+@pytest.mark.parametrize(("code", "is_invalid"), [("d1", True), ("dog", False), ("", False)])
+async def test_a_row_with_an_invalid_url_also_shows_an_invalid_code(
+    browser: httpx.AsyncClient, code: str, *, is_invalid: bool
+) -> None:
+    text = text_of(await check(browser, f"url,code\nno address,{code}"))
+    assert "1 link cannot be created yet" in text and "This is not a URL" in text
+    assert ("3 to 64 characters" in text) == is_invalid
+
+
 async def test_a_duplicate_stays_marked_after_an_error_and_is_kept_once_edited(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/a", code="ant")
     page = await check(browser, "url\nno address\n" + "example.com/new\n" * 110 + "example.com/a")

@@ -14,6 +14,7 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import (
     CodeTaken,
     Gone,
+    InvalidCode,
     InvalidRequest,
     KeyReused,
     LinkExists,
@@ -21,6 +22,7 @@ from urlshortener.errors import (
     TooManyRequests,
     Unavailable,
 )
+from urlshortener.links.codes import check_new_code
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
@@ -46,7 +48,7 @@ from urlshortener.web.dashboard.import_titles import (
     save_titles,
 )
 from urlshortener.web.dashboard.link_counts import ExportedClicks
-from urlshortener.web.dashboard.link_form import as_tag, error_messages, taken_code_error
+from urlshortener.web.dashboard.link_form import as_tag, error_message, error_messages, taken_code_error
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
@@ -385,7 +387,8 @@ async def _table_page(
 ) -> Response:
     """Show the first part of a table. `duplicates` has the codes of links with the same target as a row."""
     messages = {
-        position: _messages(error, table.columns) for position, error in sorted(_errors_to_correct(errors).items())
+        position: _messages(error, dict(zip(table.columns, table.rows[position], strict=True)))
+        for position, error in sorted(_errors_to_correct(errors).items())
     }
     return await render(
         "import_table.html",
@@ -407,11 +410,20 @@ async def _table_page(
     )
 
 
-def _messages(error: InvalidRequest, columns: Sequence[str]) -> Mapping[str, str]:
-    """Return a row's error message, keyed by the invalid column. If that is unknown, use the first column."""
+def _messages(error: InvalidRequest, cells: Mapping[str, str]) -> Mapping[str, str]:
+    """Return a row's error messages, keyed by the invalid column. If that is unknown, use the first column.
+
+    Validation stops at the first error, so the code is checked here too. Otherwise, it would look valid.
+    """
     if isinstance(error, KeyReused | Gone):
         return {"url": Message("A link was already created from this row. Change it in the list of links.")}
-    return {field or "url": message for field, message in error_messages(error, columns).items()}
+    messages = {field or "url": message for field, message in error_messages(error, cells).items()}
+    if code := cells["code"].strip():
+        try:
+            check_new_code(code)
+        except InvalidCode as invalid:
+            messages.setdefault("code", error_message(invalid))
+    return messages
 
 
 def _words(content: bytes) -> set[str]:
