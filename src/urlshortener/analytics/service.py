@@ -392,7 +392,7 @@ class AnalyticsService:
         """Return the current time of day on the last day of `before`, or the end of `before` if `period` has ended.
 
         If `before` has no matching day (March 30 compared with February), return its end. If daylight saving time
-        skipped this time of day, the result moves forward by the gap.
+        skipped this time of day, the result is later by the skipped interval, usually one hour.
         """
         now, end = self.calendar.now().astimezone(self.calendar.zone), start_of_day(before.end, self.calendar.zone)
         if period.end <= now.date():
