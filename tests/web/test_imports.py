@@ -155,7 +155,7 @@ async def test_rows_without_a_code_can_be_left_out_if_their_target_has_a_link(br
     assert created[1]["code"] == "other"
 
 
-@pytest.mark.parametrize(("code", "is_invalid"), [("d1", True), ("dog", False), ("", False)])
+@pytest.mark.parametrize(("code", "is_invalid"), [("d1", True), ("dog", False), ("'-dog", False), ("", False)])
 async def test_a_row_with_an_invalid_url_also_shows_an_invalid_code(
     browser: httpx.AsyncClient, code: str, *, is_invalid: bool
 ) -> None:

@@ -28,7 +28,7 @@ from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
-from urlshortener.transfer.formulas import escape_formula
+from urlshortener.transfer.formulas import escape_formula, unescape_formula
 from urlshortener.transfer.spreadsheet import format_rows
 from urlshortener.web.csv_export import csv_file
 from urlshortener.web.dashboard import IMPORT
@@ -418,7 +418,7 @@ def _messages(error: InvalidRequest, cells: Mapping[str, str]) -> Mapping[str, s
     if isinstance(error, KeyReused | Gone):
         return {"url": Message("A link was already created from this row. Change it in the list of links.")}
     messages = {field or "url": message for field, message in error_messages(error, cells).items()}
-    if code := cells["code"].strip():
+    if code := unescape_formula(cells.get("code", "").strip()):
         try:
             check_new_code(code)
         except InvalidCode as invalid:
