@@ -122,6 +122,13 @@ async def test_a_local_or_unencrypted_public_url_is_reported(tmp_path: Path, url
     assert [finding.description for finding in await _check(url, tmp_path) if finding.level is Level.NOTE] == notes
 
 
+@pytest.mark.parametrize(("host", "needs_proxy"), [("127.0.0.1", True), ("::1", True), ("192.0.2.1", False)])
+async def test_without_public_url_the_advice_says_if_a_proxy_is_needed(host: str, *, needs_proxy: bool) -> None:
+    [finding] = await public_url_check.check_public_url(Settings.read({"HOST": host}))
+    assert finding.advice.startswith("Before you share links")
+    assert (f"listens only on {host}" in finding.advice) == needs_proxy
+
+
 async def test_doctor_reports_whether_the_service_answers(running: System, tmp_path: Path) -> None:
     assert f"ok     service: is responding at {running.shortener}" in running.shortener_process.ask("doctor").stdout
     findings = await doctor.examine(Settings.read({"DATA_DIR": str(tmp_path), "SHORTENER_PORT": "9"}))

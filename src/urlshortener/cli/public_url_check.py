@@ -44,6 +44,13 @@ async def check_public_url(settings: Settings) -> list[Finding]:
             "Before you share links, set this environment variable to the public address of the service, "
             "such as `https://go.example.com`. Then restart the service."
         )
+        if is_loopback(f"http://[{settings.host}]" if ":" in settings.host else f"http://{settings.host}"):
+            advice = Message(
+                "%(advice)s The service listens only on %(host)s, so it also needs an HTTPS reverse proxy "
+                "(see docs/one-server.md). On a trusted network, you can set `HOST=0.0.0.0` instead.",
+                advice=advice,
+                host=settings.host,
+            )
         return [note("PUBLIC_URL", description, advice)]
     subject = f"PUBLIC_URL {url}"
     return [*await _check_answer(subject, settings), *_check_address(subject, url)]
