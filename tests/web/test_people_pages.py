@@ -12,7 +12,7 @@ from sqlalchemy import update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.pages import ANA, PASSWORD, change, found, hidden_fields, shorten, sign_in, text_of
+from tests.web.pages import ANA, PASSWORD, change, follow, found, hidden_fields, shorten, sign_in, text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
@@ -20,6 +20,7 @@ from urlshortener.database.schema import memberships
 from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import ADMIN, Role, admin_of
 from urlshortener.web import limits
+from urlshortener.web.public_url import PublicUrl
 
 
 @contextmanager
@@ -50,6 +51,18 @@ async def test_an_admin_is_warned_before_creating_a_link_that_only_works_locally
     await browser.post(f"{local}/ui/sign-in", data={"key": API_KEY}, headers={"Origin": local})
     assert warning in text_of(await browser.get(f"{local}/ui/people"))
     assert warning not in text_of(await browser.get("/ui/people"))
+
+
+async def test_the_warning_about_local_invitations_links_to_the_public_url(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    local = "http://localhost:8080"
+    await browser.post(f"{local}/ui/sign-in", data={"key": API_KEY}, headers={"Origin": local})
+    assert "Open this page at" not in (await browser.get(f"{local}/ui/people")).text
+    monkeypatch.setattr(PublicUrl, "of", lambda *_: "https://go.example")
+    page = await browser.get(f"{local}/ui/people")
+    assert follow(page, "Open this page at https://go.example") == "https://go.example/ui/people"
+    assert "PUBLIC_URL" not in page.text
 
 
 async def test_a_replaced_invitation_says_what_to_do(browser: httpx.AsyncClient, people: People) -> None:

@@ -138,6 +138,7 @@ class PeoplePages:
             invitation_expiries=await self._people.invitation_expiries(principal),
             last_uses=await self._people.last_uses(principal),
             origin=self._public_url.of_page(request.scope),
+            public_origin=self._public_url.of(request.scope),
             zone=reader_zone(request),
             roles=ROLE_DESCRIPTIONS,
         )
