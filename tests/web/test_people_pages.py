@@ -62,7 +62,7 @@ async def test_the_warning_about_local_invitations_links_to_the_public_url(
     monkeypatch.setattr(PublicUrl, "of", lambda *_: "https://go.example")
     page = await browser.get(f"{local}/ui/people")
     assert follow(page, "Open this page at https://go.example") == "https://go.example/ui/people"
-    assert "PUBLIC_URL" not in page.text
+    assert "How to fix this" not in page.text
 
 
 async def test_a_replaced_invitation_says_what_to_do(browser: httpx.AsyncClient, people: People) -> None:
