@@ -169,14 +169,16 @@ async def test_the_page_gives_each_reason_for_a_missing_trend(browser: httpx.Asy
 
 
 @pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 – /cat")])
-async def test_a_link_without_a_trend_has_a_second_row_for_the_last_7_days(
+async def test_a_second_table_has_the_last_7_days_if_they_give_a_link_its_only_trend(
     browser: httpx.AsyncClient, archive: DayArchive, previous: int, row: str
 ) -> None:
     await archive.save(day_number(date(2026, 10, 20)), {"dog": {CLICKS: previous}})
     await archive.save(NOVEMBER_10 + 1, {"dog": {CLICKS: 20}})
-    month, _, week = text_of(await browser.get(f"{CAT_AND_DOG}&period=30d")).partition("Last 7 days")
+    both = await browser.get(f"{CAT_AND_DOG}&period=30d")
+    month, _, week = text_of(both).partition("Last 7 days")
     assert row in month and "-80%" not in month
-    assert "/dog4 20 -80%" in week and "/cat" not in week
+    assert "/dog4 20 -80% /cat1 2 –" in week
+    assert re.findall(r'href="/ui/links/dog\?period=(\w+)"', both.text) == ["30d", "7d"]
     page = text_of(await browser.get(f"{CAT_AND_DOG}&period=7d"))
     assert "/dog4 20 -80%" in page and "Last 7 days" not in page
 

@@ -110,10 +110,11 @@ class ComparisonPage:
         return with_version(part)
 
     async def _compare_last_week(self, view: View, shown: Comparison) -> Comparison | None:
-        """Compare the last 7 days of the links that have clicks, but no trend. Return None if there are none."""
-        codes = [code for code, change in shown.changes.items() if not change and shown.totals[code]]
+        """Return a 7-day comparison if it has a trend for a link that has none in `shown`, otherwise None."""
+        without_trend = [code for code, change in shown.changes.items() if not change and shown.totals[code]]
         periods = self._clicks.periods(replace(view, period="7d"), is_group=True)
-        return await self._clicks.compare(codes, *periods) if codes else None
+        week = await self._clicks.compare(view.codes, *periods) if without_trend else None
+        return week if week and any(map(week.changes.get, without_trend)) else None
 
     async def _suggest(self, principal: Principal, search: str, chosen: Sequence[str]) -> Sequence[Link]:
         """Return the newest links that match. Without a search, suggest links only until there are two to compare."""
