@@ -13,7 +13,7 @@ from scripts.translations import CATALOGUES, SOURCE, extract, read_catalogue
 from urlshortener import errors
 
 _PLACEHOLDER = re.compile(r"%\(\w+\)s|%|`[^`]*`|`")  # commands between backticks must not change either
-_IN_EVERY_LANGUAGE = re.compile(r"url,code,title|url-shortener|SVG|PNG|https://\S+|\S+@example\.org|GET /api/\S+")
+_IN_EVERY_LANGUAGE = re.compile(r"url\tcode\ttitle\n.*|url-shortener|SVG|PNG|https://\S+|\S+@example\.org|GET /api/\S+")
 _VISIBLE_ATTRIBUTES = {"alt", "aria-label", "placeholder", "title"}
 _CAPITALISED_STRING = re.compile(r"""["'] ?(?!Enter\b)[A-Z][a-z]""")
 

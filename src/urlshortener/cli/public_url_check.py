@@ -47,7 +47,7 @@ async def check_public_url(settings: Settings) -> list[Finding]:
         if is_loopback(f"http://[{settings.host}]" if ":" in settings.host else f"http://{settings.host}"):
             advice = Message(
                 "%(advice)s The service listens only on %(host)s, so it also needs an HTTPS reverse proxy "
-                "(see docs/one-server.md). On a trusted network, you can set `HOST=0.0.0.0` instead.",
+                "(see docs/one-server.md). On a trusted network, `HOST=0.0.0.0` can replace the proxy.",
                 advice=advice,
                 host=settings.host,
             )

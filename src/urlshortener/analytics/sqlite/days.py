@@ -51,7 +51,8 @@ _FROM_DAYS_AND_CODES = """
 FROM day_values WHERE day IN (SELECT value FROM json_each(?)) AND code IN (SELECT value FROM json_each(?))
 """
 _FIND_RECORDS = f"SELECT code, day, clicks {_FROM_DAYS_AND_CODES}"
-# One row per day. The driver waits for the GIL after each row, but decoding all days at once would hold it too long.
+# One row per day is a compromise: the driver reacquires the GIL for each row, and decoding one large row would hold
+# it too long.
 _FIND_CLICKS = f"""
 SELECT day, json_group_object(code, json_extract(clicks, '$.{CLICKS}', '$.{BOTS}')) {_FROM_DAYS_AND_CODES}
 GROUP BY day

@@ -149,7 +149,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
     async def get_analytics(code: str, start: _FirstDayOrAllTime = None, end: _EndDay = None) -> LinkAnalytics:
         """Get the counts of a link.
 
-        The counts include bots. Subtract bots from access_count to get “Clicks by people” in the dashboard.
+        The counts include bots. The dashboard's “Clicks by people” is access_count minus bots.
 
         With start or end, only clicks in that period are counted. A period consists of whole days in the time zone of
         the service. Old counts are only stored by month, so an old period is extended to whole months. The response

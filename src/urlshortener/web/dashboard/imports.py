@@ -413,7 +413,7 @@ async def _table_page(
 def _messages(error: InvalidRequest, cells: Mapping[str, str]) -> Mapping[str, str]:
     """Return a row's error messages, keyed by the invalid column. If that is unknown, use the first column.
 
-    Validation stops at the first error, so the code is checked here too. Otherwise, it would look valid.
+    Validation stops at the first error, so the spelling of the code is checked here too, but not whether it is taken.
     """
     if isinstance(error, KeyReused | Gone):
         return {"url": Message("A link was already created from this row. Change it in the list of links.")}
