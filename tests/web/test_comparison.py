@@ -168,7 +168,7 @@ async def test_the_page_gives_each_reason_for_a_missing_trend(browser: httpx.Asy
     assert "Last 7 days" not in page.text, "that period has no trend either"
 
 
-@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 – /cat")])
+@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 See 7 days /cat3 0 –")])
 async def test_a_second_table_has_the_last_7_days_if_they_give_a_link_its_only_trend(
     browser: httpx.AsyncClient, archive: DayArchive, previous: int, row: str
 ) -> None:
