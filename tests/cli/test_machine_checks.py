@@ -122,7 +122,10 @@ async def test_a_local_or_unencrypted_public_url_is_reported(tmp_path: Path, url
     assert [finding.description for finding in await _check(url, tmp_path) if finding.level is Level.NOTE] == notes
 
 
-@pytest.mark.parametrize(("host", "needs_proxy"), [("127.0.0.1", True), ("::1", True), ("192.0.2.1", False)])
+@pytest.mark.parametrize(
+    ("host", "needs_proxy"),
+    [("127.0.0.1", True), ("::1", True), ("localhost", True), ("192.0.2.1", False), ("0.0.0.0", False), ("::", False)],
+)
 async def test_without_public_url_the_advice_says_if_a_proxy_is_needed(host: str, *, needs_proxy: bool) -> None:
     [finding] = await public_url_check.check_public_url(Settings.read({"HOST": host}))
     assert finding.advice.startswith("Before you share links")

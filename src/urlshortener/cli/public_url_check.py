@@ -44,7 +44,7 @@ async def check_public_url(settings: Settings) -> list[Finding]:
             "Before you share links, set this environment variable to the public address of the service, "
             "such as `https://go.example.com`. Then restart the service."
         )
-        if is_loopback(f"http://[{settings.host}]" if ":" in settings.host else f"http://{settings.host}"):
+        if settings.host in ("127.0.0.1", "::1", "localhost"):
             advice = Message(
                 "%(advice)s The service listens only on %(host)s, so it also needs an HTTPS reverse proxy "
                 "(see docs/one-server.md). On a trusted network, `HOST=0.0.0.0` can replace the proxy.",
