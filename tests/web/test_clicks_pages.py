@@ -355,6 +355,17 @@ async def test_links_and_clicks_can_be_exported_from_the_import_page(campaign: h
     assert sum(int(row.split(",")[1]) for row in days.text.splitlines()[1:]) == 54
 
 
+@pytest.mark.parametrize(
+    ("period", "language", "label"),
+    [("7d", "en", "Mon 23"), ("7d", "de", "Mo. 23."), ("7d", "ja", "23日(月)"), ("30d", "en", "Nov 23")],
+)
+async def test_the_graph_of_a_week_is_labelled_with_weekdays(
+    campaign: httpx.AsyncClient, period: str, language: str, label: str
+) -> None:
+    page = await campaign.get(f"/ui/clicks?period={period}", headers={"Accept-Language": language})
+    assert re.findall("<text[^>]*>([^<]+)", page.text)[-1] == label
+
+
 async def test_hours_are_shown_in_the_time_zone_of_the_reader(campaign: httpx.AsyncClient) -> None:
     assert "your time zone" not in text_of(await campaign.get("/ui/clicks"))
     campaign.cookies["timezone"] = "America/New_York"
@@ -365,7 +376,7 @@ async def test_hours_are_shown_in_the_time_zone_of_the_reader(campaign: httpx.As
     assert "That is 19:00 in your time zone" in text_of(await campaign.get("/ui/live"))
     assert "2026-11-22 19:00," in (await campaign.get("/ui/clicks?period=today&csv=clicks")).text
     days = await campaign.get("/ui/clicks?period=7d")
-    assert re.findall('<th scope="row">([^<]+)', days.text)[6] == "Nov 23"
+    assert re.findall('<th scope="row">([^<]+)', days.text)[6] == "Mon, Nov 23"
 
 
 @pytest.mark.parametrize(("path", "status"), [("/ui/links/cat", 422), ("/ui/clicks", 422), ("/ui/tags/pets", 200)])

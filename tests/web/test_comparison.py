@@ -70,7 +70,7 @@ def labelled(page: httpx.Response, label: str) -> str:
 
 async def test_each_link_has_its_own_daily_clicks_without_bots(browser: httpx.AsyncClient) -> None:
     page = await browser.get(f"{CAT_AND_DOG}&code=cat")
-    assert data_table(page) == {"Day": ["/cat", "/dog"], "Nov 10": ["2", "0"], "Nov 23": ["1", "4"]}
+    assert data_table(page) == {"Day": ["/cat", "/dog"], "Tue, Nov 10": ["2", "0"], "Mon, Nov 23": ["1", "4"]}
     assert "/dog4 57% /cat3 43%" in text_of(page)
     assert figures(page) == {"Clicks by people": "7", "/cat": "3", "/dog": "4"}
     assert "still being counted" in page.text
@@ -218,12 +218,12 @@ async def test_a_single_day_is_shown_by_hour(browser: httpx.AsyncClient, clock: 
 @pytest.mark.parametrize("calendar", [Calendar(Clock(), replace(RETENTION, quarter_hours=timedelta(days=7)))])
 async def test_a_day_whose_hours_were_deleted_still_has_its_clicks(browser: httpx.AsyncClient) -> None:
     page = await browser.get(f"{CAT_AND_DOG}&from=2026-11-10&to=2026-11-10")
-    assert data_table(page) == {"Day": ["/cat", "/dog"], "Nov 10": ["2", "0"]} and "<figure>" not in page.text
+    assert data_table(page) == {"Day": ["/cat", "/dog"], "Tue, Nov 10": ["2", "0"]} and "<figure>" not in page.text
 
 
 async def test_chosen_dates_keep_the_links(browser: httpx.AsyncClient) -> None:
     page = await browser.get(f"{CAT_AND_DOG}&from=2026-11-09&to=2026-11-11")
-    assert data_table(page) == {"Day": ["/cat", "/dog"], "Nov 10": ["2", "0"]}
+    assert data_table(page) == {"Day": ["/cat", "/dog"], "Tue, Nov 10": ["2", "0"]}
     assert "still being counted" not in page.text
     form = page.text.partition('<form class="dates"')[2].partition("</form>")[0]
     assert re.findall('name="code" value="(\\w+)"', form) == ["cat", "dog"]

@@ -12,8 +12,13 @@ from urlshortener.web.translation import DAY_AND_MONTH, local_time
 MAX_POINTS = 100
 """A graph with more days has a point for each month instead."""
 
+_DAYS_IN_A_WEEK = 7
 # Translators: a date pattern
-_DAY_AND_YEAR_PATTERN = Message("MMM d, yyyy")
+_WEEKDAY_PATTERN = Message("E d")
+# Translators: a date pattern
+_DAY_PATTERN = Message("E, MMM d")
+# Translators: a date pattern
+_DAY_AND_YEAR_PATTERN = Message("E, MMM d, yyyy")
 # Translators: a date pattern
 _MONTH_PATTERN = Message("MMM yyyy")
 _NAMES = {"hour": Message("Hour"), "day": Message("Day"), "month": Message("Month")}
@@ -33,19 +38,23 @@ class TimeAxis:
         return _NAMES[self.interval]
 
     def label(self, at: datetime, reader_zone: tzinfo) -> str:
-        """Format a time. A day has a year only if the graph covers more than one."""
+        """Format a time. A day has its weekday, and a year only if the graph covers more than one."""
         if self.interval == "hour":
             return local_time(at, reader_zone, "HH:mm")
         if self.interval == "month":
             return local_time(at, self.zone, _MONTH_PATTERN)
         first, last = (self.starts[end].astimezone(self.zone) for end in (0, -1))
-        return local_time(at, self.zone, DAY_AND_MONTH if first.year == last.year else _DAY_AND_YEAR_PATTERN)
+        return local_time(at, self.zone, _DAY_PATTERN if first.year == last.year else _DAY_AND_YEAR_PATTERN)
 
     def ticks(self, reader_zone: tzinfo) -> Mapping[float, str]:
-        """Return a few labels by their position in percent. Days have no year, so that the labels fit on a phone."""
+        """Return a few labels by their position in percent. They are short enough for a phone.
+
+        Days have no year. In a graph of up to a week, they have the weekday instead of the month.
+        """
         times = {x: self.starts[position] for position, x in chart.label_positions(len(self.starts)).items()}
         if self.interval == "day":
-            return {x: local_time(at, self.zone, DAY_AND_MONTH) for x, at in times.items()}
+            pattern = _WEEKDAY_PATTERN if len(self.starts) <= _DAYS_IN_A_WEEK else DAY_AND_MONTH
+            return {x: local_time(at, self.zone, pattern) for x, at in times.items()}
         return {x: self.label(at, reader_zone) for x, at in times.items()}
 
 
