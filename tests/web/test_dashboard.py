@@ -193,6 +193,15 @@ async def test_a_valid_name_is_suggested_for_an_invalid_one(
     assert advice in text_of(page) and f'value="{html.escape(typed)}"' in page.text
 
 
+async def test_the_list_leads_to_the_deleted_links(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    link = '<a href="/ui?state=deleted">'
+    assert f"{link}Deleted links" in (await browser.get("/ui")).text
+    deleted = await browser.post("/ui/change", data={"code": "cat", "action": "delete"}, follow_redirects=True)
+    assert f"{link}Show deleted links" in deleted.text
+    assert f"{link}Deleted links" in (await browser.get("/ui")).text, "the list is empty now"
+
+
 async def test_a_code_is_found_as_the_list_shows_it(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/a/careers", code="jobs")
     for text in ("/jobs", "/careers", "/a/careers"):

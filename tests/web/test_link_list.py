@@ -235,7 +235,7 @@ async def test_a_search_with_results_offers_to_search_deleted_links(browser: htt
 
 async def test_an_empty_list_says_what_to_do_next(browser: httpx.AsyncClient) -> None:
     assert "Paste a long URL above" in text_of(await browser.get("/ui"))
-    assert "No links have been deleted." in text_of(await browser.get("/ui?state=deleted"))
+    assert "There are no deleted links." in text_of(await browser.get("/ui?state=deleted"))
     page = await browser.get("/ui?q=nothing&tag=sale")
     assert "No link matches all filters. Search all links Search deleted links Show all links" in text_of(page)
     assert 'href="/ui?q=nothing"' in page.text
