@@ -193,6 +193,28 @@ async def test_a_valid_name_is_suggested_for_an_invalid_one(
     assert advice in text_of(page) and f'value="{html.escape(typed)}"' in page.text
 
 
+@pytest.mark.parametrize(
+    ("taken", "free"),
+    [
+        (["sale"], "sale-2"),
+        (["sale", "sale-2", "sale-3"], "sale-4"),
+        (["sale", "Sale-2"], "sale-3"),
+        (["sale-50"], "sale-50-2"),
+        (["x" * 64], "x" * 62 + "-2"),
+    ],
+)
+async def test_a_free_name_is_suggested_for_a_taken_one(
+    browser: httpx.AsyncClient, taken: list[str], free: str
+) -> None:
+    for code in taken:
+        await shorten(browser, "https://example.com/old", code=code)
+    form = {"url": "https://example.com/new", "code": taken[0]}
+    page = await browser.post("/ui", data=form)
+    assert f"already leads to https://example.com/old Use /{free} " in text_of(page)
+    created = await browser.post("/ui", data={**form, "suggested_code": free})
+    assert created.headers["Location"] == f"/ui?created={free}"
+
+
 async def test_the_list_leads_to_the_deleted_links(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     link = '<a href="/ui?state=deleted">'

@@ -15,7 +15,8 @@ from urlshortener.messages import Message
 RANDOM_LENGTH = 8
 
 _LETTERS = "abcdefghjkmnpqrstuvwxyz23456789"  # without 0, 1, i, l and o, which are easily confused
-_CUSTOM = re.compile(r"[A-Za-z0-9_-]{3,64}")
+MAX_CUSTOM_LENGTH = 64
+_CUSTOM = re.compile(rf"[A-Za-z0-9_-]{{3,{MAX_CUSTOM_LENGTH}}}")
 
 # Matches a path with one segment, and captures the code in it. Other characters around the code are ignored. A path
 # with a second segment (a slash and more letters after the code) does not match. Slashes after `&` are allowed, because

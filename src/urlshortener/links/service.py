@@ -146,6 +146,12 @@ class LinkService:
         counts = Counter(map(fold_case, chosen))
         return [_conflict(each, taken, counts) if isinstance(each, Draft) else each for each in drafts]
 
+    async def free_codes(self, principal: Principal, codes: Sequence[str]) -> Sequence[str]:
+        """Return the codes that no link in any space has or had, in the same order. Case is ignored."""
+        principal.require(Role.EDITOR)
+        taken = await self._repository.find_many(codes)
+        return [code for code in codes if code not in taken]
+
     async def find_by_urls(self, principal: Principal, urls: Iterable[str], own_hosts: OwnHosts) -> Mapping[str, str]:
         """Return the code of an active link for each URL that already has one.
 

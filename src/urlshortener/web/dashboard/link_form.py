@@ -2,12 +2,12 @@
 
 import re
 import unicodedata
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, tzinfo
 from typing import Any
 
 from urlshortener.errors import InvalidBody, InvalidCode, InvalidRequest
-from urlshortener.links.codes import check_new_code
+from urlshortener.links.codes import MAX_CUSTOM_LENGTH, check_new_code
 from urlshortener.links.link import Change, Link
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
 from urlshortener.links.validation import NewLink
@@ -26,6 +26,7 @@ from urlshortener.web.translation import translate
 
 _QUOTES = "<>\"'“”„‘’"
 _BEGINS_WITH_HOST = re.compile(r"[\w-]+(\.[\w-]+)+(:\d+)?([/?#]|$)")
+_MAX_ALTERNATIVES = 20  # to a code that is taken
 _MAX_URL_LENGTH = 80  # in an error message
 _LABELS = {
     "url": Message("The URL"),
@@ -100,6 +101,12 @@ def suggest_code(typed: str) -> str | None:
         return check_new_code("-".join(re.findall(r"\w+", without_accents)))
     except InvalidCode:
         return None
+
+
+def numbered_codes(taken: str) -> Sequence[str]:
+    """Return alternatives to a code: `sale-2`, `sale-3` and so on for `sale`."""
+    suffixes = (f"-{number}" for number in range(2, 2 + _MAX_ALTERNATIVES))
+    return [taken[: MAX_CUSTOM_LENGTH - len(suffix)] + suffix for suffix in suffixes]
 
 
 def parameter_tags(parameters: Mapping[str, str]) -> set[str]:

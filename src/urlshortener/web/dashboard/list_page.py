@@ -32,6 +32,7 @@ from urlshortener.web.dashboard.link_form import (
     EMPTY_FORM,
     NEW_LINK_FIELDS,
     error_messages,
+    numbered_codes,
     parameter_tags,
     read_new_link,
     similar_link_form,
@@ -114,7 +115,7 @@ class ListPages:
         If it has the field `replaces`, copy the settings of the link with this code. `delete_old` then deletes it.
         """
         form = with_typed_tag(await read_form(request))
-        if "suggested_code" in form:  # the button beside an invalid code
+        if "suggested_code" in form:  # the button beside an invalid or taken code
             form = form | {"code": form["suggested_code"]}
         if "fill" in form:
             campaign = dict.fromkeys(PARAMETERS, "") | dict(parse_qsl(form["fill"]))
@@ -128,7 +129,8 @@ class ListPages:
                 renamed = await self._find_renamed(principal, parameter_tags(form))
                 link, _ = await self._links.create_or_reuse(principal, read_new_link(form, renamed), own_hosts)
         except CodeTaken as error:
-            return await self._list_page(request, principal, form, await self._explain_taken(principal, error))
+            explained, free = await self._explain_taken(principal, error), await self._find_free_code(principal, error)
+            return await self._list_page(request, principal, form, explained, free_code=free)
         except InvalidRequest as error:
             return await self._list_page(request, principal, form, error)
         except Unavailable as error:
@@ -175,6 +177,12 @@ class ListPages:
                 return taken_code_error(deleted)
         return error
 
+    async def _find_free_code(self, principal: Principal, error: CodeTaken) -> str:
+        """Return a free alternative to a taken code, or an empty string."""
+        with suppress(Unavailable):
+            return next(iter(await self._links.free_codes(principal, numbered_codes(error.taken))), "")
+        return ""
+
     async def download(self, request: Request, principal: Principal) -> Response:
         """Send the links with the codes in the URL, or all links that match its filters, as a CSV file."""
         origin = self._public_url.of(request.scope)
@@ -220,6 +228,8 @@ class ListPages:
         form: Mapping[str, str],
         error: InvalidRequest | None = None,
         failed: FailedChange = FailedChange(),  # noqa: B008 (a frozen value)
+        *,
+        free_code: str = "",
     ) -> Response:
         origin = self._public_url.of(request.scope)
         view = ListView.read(request.query_params, origin, reader_zone(request))
@@ -238,6 +248,7 @@ class ListPages:
             form={**dict.fromkeys(NEW_LINK_FIELDS, ""), **form},
             errors=error_messages(error, ["code"] if "replaces" in form else NEW_LINK_FIELDS),
             suggested_code=error and suggest_code(form.get("code", "")),
+            free_code=free_code,
             target=target_of(form),
             has_campaign=any(form.get(name) for name in PARAMETERS),
             parameters=PARAMETERS,
