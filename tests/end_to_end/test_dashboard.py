@@ -142,6 +142,18 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
         assert f"QR code of {read_png(picture.screenshot()).text}" == f"{picture.get_attribute('aria-label')}?qr"
 
 
+def test_an_edit_of_an_import_removes_the_numbers_of_valid_and_invalid_rows(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Create many links").click()
+        page.get_by_label("Copy the cells").fill("url\nexample.com/valid\nno address\nnor this")
+        page.get_by_role("button", name="Preview the import").click()
+        expect(page.get_by_role("button", name="Create only the 1 link without errors")).to_be_visible()
+        page.get_by_label("Target URL, row 3").fill("example.com/corrected")
+        expect(page.get_by_role("button", name="Create only the links without errors")).to_be_visible()
+        expect(page.locator("#error-count")).to_have_text("Your changes have not been checked yet.")
+
+
 def test_a_file_is_dropped_and_its_unknown_column_is_used(chromium: Browser, system: System) -> None:
     with_file = """() => {
         const transfer = new DataTransfer();

@@ -14,6 +14,12 @@ document.addEventListener("htmx:afterSettle", ({ detail }) => {
   if (detail.requestConfig?.elt.matches("form:has(.cells)") && !document.querySelector(".cells")) scrollTo(0, 0);
 });
 
+// After an edit, the numbers of valid and invalid rows are unknown.
+document.addEventListener("input", ({ target }) => {
+  if (!target.matches(".cells *")) return;
+  for (const element of document.querySelectorAll("[data-after-edit]")) element.textContent = element.dataset.afterEdit;
+});
+
 // The error of a cell no longer applies after it is edited.
 document.addEventListener("input", ({ target }) => {
   if (!target.matches(".cells [aria-invalid]")) return;
