@@ -207,6 +207,11 @@ async def test_a_row_with_only_utm_parameters_has_an_error(browser: httpx.AsyncC
     assert "The URL is missing." in text_of(page)
 
 
+async def test_a_valid_code_is_suggested_for_one_with_a_space(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nexample.com,Spring coats")
+    assert "Use only A–Z, 0–9, - and _, for example spring-coats." in text_of(page)
+
+
 async def test_utm_parameters_are_kept_in_rows_that_are_corrected_later(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,utm_source\nexample.com/a,mail\nno address,poster")
     rest = await send(browser, TableForm(page.text).fields, valid="yes")

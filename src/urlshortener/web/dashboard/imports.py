@@ -48,7 +48,7 @@ from urlshortener.web.dashboard.import_titles import (
     save_titles,
 )
 from urlshortener.web.dashboard.link_counts import ExportedClicks
-from urlshortener.web.dashboard.link_form import as_tag, error_message, error_messages, taken_code_error
+from urlshortener.web.dashboard.link_form import as_tag, error_message, error_messages, suggest_code, taken_code_error
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
@@ -423,6 +423,8 @@ def _messages(error: InvalidRequest, cells: Mapping[str, str]) -> Mapping[str, s
             check_new_code(code)
         except InvalidCode as invalid:
             messages.setdefault("code", error_message(invalid))
+            if suggestion := suggest_code(code):
+                messages["code"] = Message("Use only A–Z, 0–9, - and _, for example %(code)s.", code=suggestion)
     return messages
 
 
