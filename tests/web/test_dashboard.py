@@ -215,6 +215,16 @@ async def test_a_free_name_is_suggested_for_a_taken_one(
     assert created.headers["Location"] == f"/ui?created={free}"
 
 
+@pytest.mark.parametrize(("title", "is_copied"), [("Spring sale", True), ("Spring newsletter", False)])
+async def test_a_similar_link_says_if_the_title_is_not_copied(
+    browser: httpx.AsyncClient, title: str, is_copied: bool
+) -> None:
+    await shorten(browser, "https://example.com/?utm_source=newsletter", code="cat", title=title)
+    page = await browser.get("/ui?like=cat")
+    assert (f'value="{title}"' in page.text) == is_copied
+    assert ("The title is not copied" in page.text) != is_copied
+
+
 async def test_the_list_leads_to_the_deleted_links(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     link = '<a href="/ui?state=deleted">'

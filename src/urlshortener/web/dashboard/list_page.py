@@ -104,6 +104,8 @@ class ListPages:
         renamed = await self._find_renamed(principal, parameter_tags(parameters_of(existing.target)))
         form = similar_link_form(existing, renamed, reader_zone(request), self._now())
         form |= {"like": existing.code, "copied_tags": ", ".join(existing.tags)}
+        if existing.title and not form["title"]:
+            form["is_title_omitted"] = "yes"
         if form["expires_at"] and existing.expires_at:
             form["copied_end"] = local_end(existing.expires_at, reader_zone(request))
         return await self._list_page(request, principal, form)
