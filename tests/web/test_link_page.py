@@ -78,6 +78,15 @@ async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: S
     assert (week["Clicks by people"], week["Previous period"]) == ("44", "0")
 
 
+@pytest.mark.parametrize(("days_ago", "start"), [(12, "0.5"), (9, "4.5"), (8, "4.5")])
+async def test_the_previous_line_of_a_new_link_begins_at_its_first_click_and_has_two_points(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, *, days_ago: int, start: str
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await stats.record([access_event("cat", n, clock.at - timedelta(days=days_ago)) for n in range(30)])
+    assert f'class="previous" d="M{start} ' in (await browser.get("/ui/links/cat?period=7d")).text
+
+
 @pytest.mark.parametrize(("days_ago", "expected", "previous"), [(8, "0", "30 from Nov 15"), (12, "0 -100%", "30")])
 async def test_there_is_no_percentage_if_clicks_began_late_in_the_previous_period(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, *, days_ago: int, expected: str, previous: str

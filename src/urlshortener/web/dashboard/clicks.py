@@ -123,11 +123,21 @@ class Clicks:
             return {"bars earlier": chart.bars(previous, scale), **bars}
         return {
             "area": chart.area(counts, scale),
-            "previous": chart.line(previous, scale) if self.previous_total else "",
+            "previous": chart.line(previous, scale, start=self._first_previous_point) if self.previous_total else "",
             "complete": chart.line(counts[:complete], scale),
             "current": "" if self.has_ended else chart.line(counts, scale, start=max(0, complete - 1)),
             "dot": "" if self.has_ended else chart.line(counts, scale, start=len(counts) - 1),
         }
+
+    @property
+    def _first_previous_point(self) -> int:
+        """The position at which the line of the previous period begins.
+
+        The days before new links were in use are left out. Readers took the rise from zero for one in this period.
+        """
+        counts = self.graph.previous if self.late_start else None
+        first = next((position for position, count in enumerate(counts or ()) if count), 0)
+        return max(0, min(first, self._complete_points - 2))  # a line needs two points
 
     @property
     def _complete_points(self) -> int:
