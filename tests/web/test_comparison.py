@@ -165,22 +165,19 @@ async def test_the_page_gives_each_reason_for_a_missing_trend(browser: httpx.Asy
     assert "/dog4 30 – /cat3 0 –" in text_of(page)
     assert "/dog (no clicks before Oct 20)" in page.text and "too few clicks" in page.text
     assert "too few clicks" not in (await browser.get("/ui/clicks/compare?code=dog&period=30d")).text
-    assert "Last 7 days" not in page.text, "that period has no trend either"
+    assert "last 7 days" not in page.text, "that period has no trend either"
 
 
-@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 See 7 days /cat3 0 –")])
-async def test_a_second_table_has_the_last_7_days_if_they_give_a_link_its_only_trend(
+@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 – /cat3 0 –")])
+async def test_the_last_7_days_are_suggested_if_they_give_a_link_its_only_trend(
     browser: httpx.AsyncClient, archive: DayArchive, previous: int, row: str
 ) -> None:
     await archive.save(day_number(date(2026, 10, 20)), {"dog": {CLICKS: previous}})
     await archive.save(NOVEMBER_10 + 1, {"dog": {CLICKS: 20}})
-    both = await browser.get(f"{CAT_AND_DOG}&period=30d")
-    month, _, week = text_of(both).partition("Last 7 days")
-    assert row in month and "-80%" not in month
-    assert "/dog4 20 -80% /cat1 2 –" in week
-    assert re.findall(r'href="/ui/links/dog\?period=(\w+)"', both.text) == ["30d", "7d"]
-    page = text_of(await browser.get(f"{CAT_AND_DOG}&period=7d"))
-    assert "/dog4 20 -80%" in page and "Last 7 days" not in page
+    month = await browser.get(f"{CAT_AND_DOG}&period=30d")
+    assert row in text_of(month)
+    week = text_of(await browser.get(follow(month, "Show trends for the last 7 days")))
+    assert "/dog4 20 -80% /cat1 2 –" in week and "Show trends" not in week
 
 
 async def test_the_legend_has_the_trend_of_each_link(browser: httpx.AsyncClient, archive: DayArchive) -> None:

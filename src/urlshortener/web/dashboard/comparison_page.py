@@ -99,7 +99,7 @@ class ComparisonPage:
             "comparison_clicks.html",
             view=view,
             shown=shown,
-            last_week=await self._compare_last_week(view, shown) if shown and view.period == "30d" else None,
+            suggests_week=shown and view.period == "30d" and await self._has_more_trends_in_a_week(view, shown),
             links=links,
             has_missing_links=has_missing_links,
             period=period,
@@ -109,12 +109,12 @@ class ComparisonPage:
         )
         return with_version(part)
 
-    async def _compare_last_week(self, view: View, shown: Comparison) -> Comparison | None:
-        """Return a 7-day comparison if it has a trend for a link that has none in `shown`, otherwise None."""
+    async def _has_more_trends_in_a_week(self, view: View, shown: Comparison) -> bool:
+        """Whether the last 7 days have a trend for a link that has none in `shown`."""
         without_trend = [code for code, change in shown.changes.items() if not change and shown.totals[code]]
         periods = self._clicks.periods(replace(view, period="7d"), is_group=True)
         week = await self._clicks.compare(view.codes, *periods) if without_trend else None
-        return week if week and any(map(week.changes.get, without_trend)) else None
+        return week is not None and any(map(week.changes.get, without_trend))
 
     async def _suggest(self, principal: Principal, search: str, chosen: Sequence[str]) -> Sequence[Link]:
         """Return the newest links that match. Without a search, suggest links only until there are two to compare."""
