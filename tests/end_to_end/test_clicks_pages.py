@@ -211,13 +211,14 @@ def test_the_buttons_below_the_graph_stay_on_one_line_beside_a_long_legend(chrom
 
 
 def test_a_ranking_on_a_phone_shows_the_host_and_the_end_of_a_target(chromium: Browser, system: System) -> None:
-    code = create_link(system, "https://example.com/blog/2026/customer-story", tags=["ranked-on-a-phone"])
+    address = "example.com/blog/categories/customers/2026/november/customer-story"
+    code = create_link(system, f"https://{address}", tags=["ranked-on-a-phone"])
     click(system, code)
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         open_clicks(page, system, "/ui/tags/ranked-on-a-phone", 1)
         target = page.locator(".ranking a + .hint")
-        expect(target).to_have_text("example.com/blog/2026/customer-story")
+        expect(target).to_have_text(address)
         assert target.evaluate("(element) => element.scrollWidth <= element.clientWidth"), "it is cut off"
 
 

@@ -140,7 +140,7 @@ async def test_a_most_clicked_link_without_a_title_is_shown_with_its_target(
 ) -> None:
     await shorten(browser, f"https://example.com/{'long' * 20}?utm_source=mail", code="cat")
     await stats.record([access_event("cat", 1, clock.at)])
-    assert f"/cat example.com/{'long' * 8}lon... · mail" in text_of(await browser.get("/ui/clicks"))
+    assert f"/cat mail · example.com/{'long' * 8}lon..." in text_of(await browser.get("/ui/clicks"))
 
 
 async def test_the_period_is_kept_while_tags_are_compared(campaign: httpx.AsyncClient) -> None:
