@@ -13,8 +13,8 @@ MAX_POINTS = 100
 """A graph with more days has a point for each month instead."""
 
 _DAYS_IN_A_WEEK = 7
-# Translators: a date pattern
-_WEEKDAY_PATTERN = Message("E d")
+# Translators: a date pattern. Four such dates must fit side by side on a phone.
+_SHORT_DAY_PATTERN = Message("E d")
 # Translators: a date pattern
 _DAY_PATTERN = Message("E, MMM d")
 # Translators: a date pattern
@@ -53,7 +53,7 @@ class TimeAxis:
         """
         times = {x: self.starts[position] for position, x in chart.label_positions(len(self.starts)).items()}
         if self.interval == "day":
-            pattern = _WEEKDAY_PATTERN if len(self.starts) <= _DAYS_IN_A_WEEK else DAY_AND_MONTH
+            pattern = _SHORT_DAY_PATTERN if len(self.starts) <= _DAYS_IN_A_WEEK else DAY_AND_MONTH
             return {x: local_time(at, self.zone, pattern) for x, at in times.items()}
         return {x: self.label(at, reader_zone) for x, at in times.items()}
 
