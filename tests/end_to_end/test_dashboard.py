@@ -133,7 +133,7 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
         page.get_by_role("button", name="Preview the import").click()
         expect(page.get_by_text("This is not a URL")).to_be_in_viewport()
         page.get_by_label("Target URL, row 9").fill("example.com/7")
-        expect(page.get_by_text("cannot be created yet")).to_be_hidden()
+        expect(page.locator("#errors")).to_be_hidden()
         page.get_by_role("button", name="Create 40 links").click()
         expect(page.get_by_role("heading", name="40 links created")).to_be_focused()
         page.get_by_role("link", name="Print QR codes").click()
@@ -151,6 +151,7 @@ def test_an_edit_of_an_import_removes_the_numbers_of_valid_and_invalid_rows(chro
         expect(page.get_by_role("button", name="Create only the 1 link without errors")).to_be_visible()
         page.get_by_label("Target URL, row 3").fill("example.com/corrected")
         expect(page.get_by_role("button", name="Create only the links without errors")).to_be_visible()
+        expect(page.locator("#errors")).to_contain_text("Errors at the last check: row 3, row 4")
         expect(page.locator("#error-count")).to_have_text("Your changes have not been checked yet.")
 
 

@@ -17,7 +17,10 @@ document.addEventListener("htmx:afterSettle", ({ detail }) => {
 // After an edit, the numbers of valid and invalid rows are unknown.
 document.addEventListener("input", ({ target }) => {
   if (!target.matches(".cells *")) return;
-  for (const element of document.querySelectorAll("[data-after-edit]")) element.textContent = element.dataset.afterEdit;
+  for (const element of document.querySelectorAll("[data-after-edit]")) {
+    element.textContent = element.dataset.afterEdit;
+    delete element.dataset.afterEdit; // screen readers would announce an alert again after each key
+  }
 });
 
 // The error of a cell no longer applies after it is edited.
