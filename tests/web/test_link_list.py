@@ -391,9 +391,9 @@ async def test_the_list_says_if_only_bots_have_followed_a_link(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
-    assert "only bots" not in text_of(await browser.get("/ui"))
+    assert "bot click" not in text_of(await browser.get("/ui"))
     await stats.record([access_event("cat", 0, clock.at, user_agent="curl/8.0")])
-    assert "Total clicks 0 only bots" in text_of(await browser.get("/ui"))
+    assert "Total clicks 0 1 bot click" in text_of(await browser.get("/ui"))
 
 
 @pytest.mark.parametrize(
