@@ -101,7 +101,7 @@ def readable_url(url: str) -> str:
 def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[str]]:
     """Shorten a target for a list. Remove its UTM parameters, and return their values separately.
 
-    Values that are already shown as a tag or in the path are left out, except the source: phones show no tags.
+    Values that are already shown as a tag or in the path are left out, except the source: tags may be cut off.
     """
     url = _USUAL_PREFIX.sub("", url)
     utm = raw_utm_parameters(url)
