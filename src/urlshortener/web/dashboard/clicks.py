@@ -133,7 +133,7 @@ class Clicks:
     def _first_previous_point(self) -> int:
         """The position at which the line of the previous period begins.
 
-        The days before new links were in use are left out. Readers took the rise from zero for one in this period.
+        For new links, the days before the first click are left out. The jump from zero looked like a recent change.
         """
         counts = self.graph.previous if self.late_start else None
         first = next((position for position, count in enumerate(counts or ()) if count), 0)
