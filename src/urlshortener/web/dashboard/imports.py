@@ -14,7 +14,6 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import (
     CodeTaken,
     Gone,
-    InvalidCode,
     InvalidRequest,
     KeyReused,
     LinkExists,
@@ -22,17 +21,17 @@ from urlshortener.errors import (
     TooManyRequests,
     Unavailable,
 )
-from urlshortener.links.codes import check_new_code
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
-from urlshortener.transfer.formulas import escape_formula, unescape_formula
+from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
 from urlshortener.web.csv_export import csv_file
 from urlshortener.web.dashboard import IMPORT
 from urlshortener.web.dashboard.forms import read_parts
+from urlshortener.web.dashboard.import_errors import describe_errors
 from urlshortener.web.dashboard.import_table import (
     ADVICE,
     COLUMNS,
@@ -48,7 +47,7 @@ from urlshortener.web.dashboard.import_titles import (
     save_titles,
 )
 from urlshortener.web.dashboard.link_counts import ExportedClicks
-from urlshortener.web.dashboard.link_form import as_tag, error_message, error_messages, suggest_code, taken_code_error
+from urlshortener.web.dashboard.link_form import as_tag, taken_code_error
 from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
@@ -157,8 +156,16 @@ class ImportPages:
         new, _ = await _read_rows(request, table)
         found = await self._find_duplicates(request, principal, new)
         duplicates = {position: code for position, code in found.items() if position not in errors}
-        titles = await find_new_titles(self._links, principal, new, _existing_codes(errors))
-        return await _table_page(table, state, errors, duplicates=duplicates, new_titles=titles, updated=updated)
+        existing = _existing_codes(errors)
+        return await _table_page(
+            table,
+            state,
+            errors=await describe_errors(self._links, principal, table, _errors_to_correct(errors)),
+            existing=existing,
+            duplicates=duplicates,
+            new_titles=await find_new_titles(self._links, principal, new, existing),
+            updated=updated,
+        )
 
     async def _update_titles(
         self, request: Request, principal: Principal, table: LinkTable, state: _Import, previewed: Collection[str]
@@ -257,7 +264,7 @@ class ImportPages:
                 return await _progress_page(table, state, error, only_valid=only_valid)
             if is_scripted(request):  # the browser shows the error, and keeps the page
                 raise
-            return await _table_page(table, state, {}, error.message)
+            return await _table_page(table, state, problem=error.message)
 
     async def _submit_part(
         self, request: Request, principal: Principal, table: LinkTable, state: _Import, *, only_valid: bool
@@ -281,7 +288,7 @@ class ImportPages:
         # Keep the id, so that the result also lists the links that were created so far.
         has_links = await self._links.find_created(principal, state.table_prefix, 1)
         state = _Import(state.id, done, skipped=skipped) if has_links else _Import(skipped=skipped)
-        return await _table_page(rest, state, await self._check(request, principal, rest))
+        return await self._preview(request, principal, rest, state, await self._check(request, principal, rest))
 
     async def _create_part(
         self, request: Request, principal: Principal, table: LinkTable, state: _Import, *, only_valid: bool
@@ -378,26 +385,23 @@ async def _progress_page(
 async def _table_page(
     table: LinkTable,
     state: _Import,
-    errors: Mapping[int, InvalidRequest],
-    problem: str = "",
     *,
+    problem: str = "",
+    errors: Mapping[int, Mapping[str, str]] | None = None,
+    existing: Mapping[int, str] | None = None,
     duplicates: Mapping[int, str] | None = None,
     new_titles: Mapping[int, NewTitle] | None = None,
     updated: TitleUpdateResult | None = None,
 ) -> Response:
     """Show the first part of a table. `duplicates` has the codes of links with the same target as a row."""
-    messages = {
-        position: _messages(error, dict(zip(table.columns, table.rows[position], strict=True)))
-        for position, error in sorted(_errors_to_correct(errors).items())
-    }
     return await render(
         "import_table.html",
         table=table.first_part(),
         rest=await asyncio.to_thread(table.pack, PART_ROWS) if len(table.rows) > PART_ROWS else "",
         state=state,
-        errors=messages,
+        errors=errors or {},
         duplicates=duplicates or {},
-        existing=_existing_codes(errors),
+        existing=existing or {},
         new_titles=new_titles or {},
         max_new_titles=MAX_NEW_TITLES,
         updated=updated,
@@ -408,24 +412,6 @@ async def _table_page(
         problem=problem,
         created_url=f"{IMPORT}/{state}" if state.done > state.failed + state.skipped else "",
     )
-
-
-def _messages(error: InvalidRequest, cells: Mapping[str, str]) -> Mapping[str, str]:
-    """Return a row's error messages, keyed by the invalid column. If that is unknown, use the first column.
-
-    Validation stops at the first error, so the spelling of the code is checked here too, but not whether it is taken.
-    """
-    if isinstance(error, KeyReused | Gone):
-        return {"url": Message("A link was already created from this row. Change it in the list of links.")}
-    messages = {field or "url": message for field, message in error_messages(error, cells).items()}
-    if code := unescape_formula(cells.get("code", "").strip()):
-        try:
-            check_new_code(code)
-        except InvalidCode as invalid:
-            messages.setdefault("code", error_message(invalid))
-            if suggestion := suggest_code(code):
-                messages["code"] = Message("Use only A–Z, 0–9, - and _, for example %(code)s.", code=suggestion)
-    return messages
 
 
 def _words(content: bytes) -> set[str]:
