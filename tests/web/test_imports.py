@@ -250,7 +250,7 @@ async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: htt
     page = await check(browser, "url,code\nhttps://example.com/,cat\nno address,dog")
     assert "Create only the 1 link without errors" in text_of(page)
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
-    assert "Remaining links The other links were created." in text_of(rest)
+    assert "Remaining links 1 link has been created so far." in text_of(rest)
     [created] = re.findall('href="(/ui/import/[^"]*)"', rest.text)
     assert codes_in(await browser.get(created)) == ["cat"]
     assert ("code", "cat") not in TableForm(rest.text).fields
@@ -261,7 +261,7 @@ async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: htt
 async def test_an_emptied_row_is_not_reported_as_a_created_link(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url\nexample.com/a\nno address")
     rest = await send(browser, corrected(page, "example.com/a", ""), valid="yes")
-    assert "1 link cannot be created yet" in text_of(rest) and "were created" not in text_of(rest)
+    assert "1 link cannot be created yet" in text_of(rest) and "created so far" not in text_of(rest)
 
 
 async def test_people_choose_how_unknown_columns_are_used(browser: httpx.AsyncClient) -> None:
@@ -413,7 +413,7 @@ async def test_a_long_table_can_be_imported_twice(browser: httpx.AsyncClient) ->
         assert result in text_of(await browser.get(address))
     progress = await send(browser, TableForm((await check(browser, table + "no address,")).text).fields)
     stopped = text_of(await send(browser, TableForm(progress.text).fields))
-    assert "1 link cannot be created yet" in stopped and "were created" not in stopped
+    assert "1 link cannot be created yet" in stopped and "created so far" not in stopped
 
 
 async def test_the_result_of_a_long_table_loads_only_the_links_that_it_shows(

@@ -165,6 +165,7 @@ class ImportPages:
             duplicates=duplicates,
             new_titles=await find_new_titles(self._links, principal, new, existing),
             updated=updated,
+            created=await self._links.count_created(principal, state.table_prefix) if state.done else 0,
         )
 
     async def _update_titles(
@@ -392,8 +393,12 @@ async def _table_page(
     duplicates: Mapping[int, str] | None = None,
     new_titles: Mapping[int, NewTitle] | None = None,
     updated: TitleUpdateResult | None = None,
+    created: int = 0,
 ) -> Response:
-    """Show the first part of a table. `duplicates` has the codes of links with the same target as a row."""
+    """Show the first part of a table.
+
+    `duplicates` has the codes of links with the same target as a row. `created` counts the links of earlier parts.
+    """
     return await render(
         "import_table.html",
         table=table.first_part(),
@@ -410,7 +415,8 @@ async def _table_page(
         labels=COLUMNS,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
         problem=problem,
-        created_url=f"{IMPORT}/{state}" if state.done > state.failed + state.skipped else "",
+        created=created,
+        created_url=f"{IMPORT}/{state}",
     )
 
 
