@@ -2,13 +2,14 @@
 
 import time
 
+import httpx
 import pytest
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
 from playwright.sync_api import Browser, Dialog, Page, expect
 
 from tests.end_to_end.browser import LOOKS, click, clicks_by_people, new_page, open_menu, pages_of, sign_in
 from tests.end_to_end.client import create_link
-from tests.end_to_end.systems import System
+from tests.end_to_end.systems import WITH_KEY, System
 
 
 def open_clicks(page: Page, system: System, path: str, clicks: int) -> None:
@@ -210,16 +211,35 @@ def test_the_buttons_below_the_graph_stay_on_one_line_beside_a_long_legend(chrom
             assert len(tops) == 3 and max(tops) - min(tops) < 2, length
 
 
-def test_a_ranking_on_a_phone_shows_the_host_and_the_end_of_a_target(chromium: Browser, system: System) -> None:
-    address = "example.com/blog/categories/customers/2026/november/customer-story"
-    code = create_link(system, f"https://{address}", tags=["ranked-on-a-phone"])
+@pytest.mark.parametrize(
+    "path", ["blog/categories/customers/2026/november/customer-story", "customer-story-of-the-year-number-1"]
+)
+def test_a_ranking_on_a_phone_shows_the_host_and_the_end_of_a_target(
+    chromium: Browser, system: System, path: str
+) -> None:
+    address, tag = f"example.com/{path}", f"ranked-{path[:4]}"
+    code = create_link(system, f"https://{address}", tags=[tag])
     click(system, code)
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
-        open_clicks(page, system, "/ui/tags/ranked-on-a-phone", 1)
+        open_clicks(page, system, f"/ui/tags/{tag}", 1)
         target = page.locator(".ranking a + .hint")
         expect(target).to_have_text(address)
-        assert target.evaluate("(element) => element.scrollWidth <= element.clientWidth"), "it is cut off"
+        fits = "(each) => each.scrollWidth <= each.clientWidth && each.scrollHeight <= each.clientHeight"
+        assert target.evaluate(fits), "it is cut off"
+
+
+def test_a_deleted_link_with_a_long_code_fits_a_ranking_on_a_phone(chromium: Browser, system: System) -> None:
+    code = create_link(system, code="deleted" + "x" * 57)
+    for _ in range(30):  # more than the other links of this module, so that it is among the first ten
+        click(system, code)
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        sign_in(page, system)
+        open_clicks(page, system, f"/ui/links/{code}", 30)
+        httpx.delete(f"{system.shortener}/api/v1/urls/{code}", headers=WITH_KEY, timeout=10).raise_for_status()
+        page.goto(f"{pages_of(system)}/ui/clicks")
+        name = page.get_by_role("rowheader", name=f"{code} (deleted)")
+        assert name.evaluate("(element) => element.scrollWidth <= element.clientWidth")
 
 
 def test_an_update_does_not_scroll_the_page(chromium: Browser, system: System) -> None:
