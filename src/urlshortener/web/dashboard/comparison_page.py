@@ -99,7 +99,7 @@ class ComparisonPage:
             "comparison_clicks.html",
             view=view,
             shown=shown,
-            suggests_week=shown and view.period == "30d" and await self._has_more_trends_in_a_week(view, shown),
+            suggests_week=shown and view.period == "30d" and await self._last_week_has_more_trends(view, shown),
             links=links,
             has_missing_links=has_missing_links,
             period=period,
@@ -109,7 +109,7 @@ class ComparisonPage:
         )
         return with_version(part)
 
-    async def _has_more_trends_in_a_week(self, view: View, shown: Comparison) -> bool:
+    async def _last_week_has_more_trends(self, view: View, shown: Comparison) -> bool:
         """Whether the last 7 days have a trend for a link that has none in `shown`."""
         without_trend = [code for code, change in shown.changes.items() if not change and shown.totals[code]]
         periods = self._clicks.periods(replace(view, period="7d"), is_group=True)
