@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.links.stores import NOW, draft, keyed, later, migrated_database, opened
-from urlshortener.errors import CodeTaken, InvalidRequest, NotFound
+from urlshortener.errors import CodeTaken, Forbidden, InvalidRequest, NotFound
 from urlshortener.links.bulk_change import BulkChange, TagCount
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
@@ -17,7 +17,7 @@ from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.links.validation import NewLink
-from urlshortener.principal import ADMIN, admin_of
+from urlshortener.principal import ADMIN, Role, admin_of
 
 HOSTS = OwnHosts((), ())
 TEAM = admin_of("team")
@@ -92,6 +92,15 @@ async def test_codes_are_unique_over_all_spaces(links: LinkService) -> None:
         await links.create(ADMIN, NewLink(URL, "cat"), HOSTS)
     [error] = await links.check_many(ADMIN, [NewLink(URL, "cat")], HOSTS)
     assert type(error) is CodeTaken, "LinkExists would reveal the target"
+
+
+async def test_codes_of_other_spaces_and_of_deleted_links_are_not_free(links: LinkService) -> None:
+    await links.create(TEAM, NewLink(URL, "cat"), HOSTS)
+    await links.create(ADMIN, NewLink(URL, "dog"), HOSTS)
+    await links.delete(ADMIN, "dog")
+    assert await links.free_codes(ADMIN, ["eel", "CAT", "dog", "ant"]) == ["eel", "ant"]
+    with pytest.raises(Forbidden):
+        await links.free_codes(dataclasses.replace(ADMIN, role=Role.VIEWER), ["ant"])
 
 
 async def test_urls_find_only_active_links_of_the_same_space(links: LinkService) -> None:

@@ -394,6 +394,8 @@ async def test_the_list_says_if_only_bots_have_followed_a_link(
     assert "bot click" not in text_of(await browser.get("/ui"))
     await stats.record([access_event("cat", 0, clock.at, user_agent="curl/8.0")])
     assert "Total clicks 0 1 bot click" in text_of(await browser.get("/ui"))
+    await stats.record([access_event("cat", 1, clock.at, user_agent="curl/8.0")])
+    assert "Total clicks 0 2 bot clicks" in text_of(await browser.get("/ui"))
 
 
 @pytest.mark.parametrize(
