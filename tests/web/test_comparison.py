@@ -346,3 +346,9 @@ async def test_the_page_opens_while_the_clicks_cannot_be_read(
     monkeypatch.setattr(stats, "clicks_by_day", fail)
     page = await browser.get(CAT_AND_DOG)
     assert page.status_code == 200 and "The counts cannot be read at the moment." in page.text
+
+
+async def test_the_source_is_shown_if_it_is_also_in_the_directory_that_phones_omit(browser: httpx.AsyncClient) -> None:
+    url = "https://example.com/campaigns/newsletter/2026/november/customer-story?utm_source=newsletter"
+    await shorten(browser, url, code="fox")
+    assert "/fox newsletter · example.com" in text_of(await browser.get(f"{CAT_AND_DOG}&code=fox"))
