@@ -151,7 +151,7 @@ def test_an_edit_of_an_import_removes_the_numbers_of_valid_and_invalid_rows(chro
         expect(page.get_by_role("button", name="Create only the 1 link without errors")).to_be_visible()
         page.get_by_label("Target URL, row 3").fill("example.com/corrected")
         expect(page.get_by_role("button", name="Create only the links without errors")).to_be_visible()
-        expect(page.locator("#errors")).to_contain_text("Errors at the last check: row 3, row 4")
+        expect(page.locator("#errors")).to_contain_text("Errors from the last check: row 3, row 4")
         expect(page.locator("#error-count")).to_have_text("Your changes have not been checked yet.")
 
 

@@ -133,7 +133,7 @@ class Clicks:
     def _first_previous_point(self) -> int:
         """The position at which the line of the previous period begins.
 
-        For new links, the days before the first click are left out. The jump from zero looked like a recent change.
+        For new links, the days before the first click are left out. A jump from zero would look like growth.
         """
         counts = self.graph.previous if self.late_start else None
         first = next((position for position, count in enumerate(counts or ()) if count), 0)
