@@ -130,6 +130,7 @@ async def test_without_public_url_the_advice_says_if_a_proxy_is_needed(host: str
     [finding] = await public_url_check.check_public_url(Settings.read({"HOST": host}))
     assert finding.advice.startswith("Before you share links")
     assert (f"listens only on {host}" in finding.advice) == needs_proxy
+    assert ("forward HTTPS requests to port 8080" in finding.advice) == needs_proxy
 
 
 async def test_doctor_reports_whether_the_service_answers(running: System, tmp_path: Path) -> None:

@@ -60,8 +60,9 @@ async def check_backup(settings: Settings) -> list[Finding]:
     subject, time = Message("backup"), await asyncio.to_thread(last_backup, settings)
     command = _backup_command(settings)
     advice = Message(
-        "Make a backup every day, and copy it to another machine. For systemd and Docker, see docs/backups.md. "
-        "To make one now, run this as the user that runs the service: `%(command)s` "
+        "Make a backup every day, and copy it to another machine. "
+        "The file docs/backups.md in the source code has examples for systemd and Docker. "
+        "To make a backup now, run this as the user that runs the service: `%(command)s` "
         "To repeat it every night, run `crontab -e` and add this line: `%(line)s`",
         command=command,
         line="0 3 * * * " + command.replace("%", r"\%"),  # cron would end the command at a percent sign

@@ -46,24 +46,33 @@ async def check_public_url(settings: Settings) -> list[Finding]:
         )
         if settings.host in ("127.0.0.1", "::1", "localhost"):
             advice = Message(
-                "%(advice)s The service listens only on %(host)s, so it also needs an HTTPS reverse proxy "
-                "(see docs/one-server.md). On a trusted network, `HOST=0.0.0.0` can replace the proxy.",
+                "%(advice)s The service listens only on %(host)s, so it also needs a reverse proxy. %(proxy)s "
+                "On a trusted network, `HOST=0.0.0.0` can replace the proxy.",
                 advice=advice,
                 host=settings.host,
+                proxy=_proxy_advice(settings),
             )
         return [note("PUBLIC_URL", description, advice)]
     subject = f"PUBLIC_URL {url}"
-    return [*await _check_answer(subject, settings), *_check_address(subject, url)]
+    return [*await _check_answer(subject, settings), *_check_address(subject, settings)]
 
 
-def _check_address(subject: str, url: str) -> list[Finding]:
+def _proxy_advice(settings: Settings) -> Message:
+    return Message(
+        "Configure Caddy or nginx to forward HTTPS requests to port %(port)s, and set `TRUSTED_PROXIES` to the proxy’s "
+        "IP address. The file docs/one-server.md in the source code has examples for both.",
+        port=str(settings.shortener_port),  # a number would get a thousands separator
+    )
+
+
+def _check_address(subject: str, settings: Settings) -> list[Finding]:
     """Report an address that is not suitable for visitors, even if it works here."""
-    if is_loopback(url):
+    if is_loopback(settings.public_url):
         advice = Message("Before you share links, set PUBLIC_URL to the public address of the service.")
         return [note(subject, Message("short links work only on this machine"), advice)]
-    if urlsplit(url).scheme == "http":
-        advice = Message("Put a proxy with HTTPS in front of the service. See docs/one-server.md.")
-        return [note(subject, Message("does not use HTTPS, so passwords and API keys are sent unencrypted"), advice)]
+    if urlsplit(settings.public_url).scheme == "http":
+        description = Message("does not use HTTPS, so passwords and API keys are sent unencrypted")
+        return [note(subject, description, _proxy_advice(settings))]
     return []
 
 
