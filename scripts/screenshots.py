@@ -91,6 +91,7 @@ PAGES = {
     "visitor-410": "/survey",
     "visitor-preview": "/pricing+",
 }
+_LOADED_IN_PARTS = ("tags", "qr-codes")
 _IN_README = "links", "link"
 _WINDOWS = {"wide": (1280, 800), "narrow": (360, 740)}
 
@@ -150,7 +151,7 @@ def take_screenshots(browser: Browser, url: str, folder: Path, language: str) ->
             page = context.new_page()
             page.request.post("/ui/sign-in", form={"key": API_KEY}, headers={"Origin": url}, max_redirects=0)
             for name, path in PAGES.items():
-                page.goto(path, wait_until="networkidle" if name == "tags" else "load")  # tags load their clicks later
+                page.goto(path, wait_until="networkidle" if name in _LOADED_IN_PARTS else "load")
                 if name in _IN_README and (window, scheme, language) == ("wide", "light", "en"):
                     page.screenshot(path=ROOT / "docs" / "pictures" / f"{name}.png")
                 _save_whole_page(page, folder / f"{name}-{window}-{scheme}.png")
