@@ -155,6 +155,22 @@ def test_an_edit_of_an_import_removes_the_numbers_of_valid_and_invalid_rows(chro
         expect(page.locator("#error-count")).to_have_text("Your changes have not been checked yet.")
 
 
+def test_a_button_in_an_import_enters_the_suggested_code(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Create many links").click()
+        page.get_by_label("Copy the cells").fill("url,code\nexample.com,Summer party")
+        page.get_by_role("button", name="Preview the import").click()
+        use = page.get_by_role("button", name="Use /summer-party")
+        expect(use).to_be_visible()
+        check_accessibility(page)
+        use.click()
+        expect(use).to_be_hidden()
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("heading", name="1 link created")).to_be_visible()
+        expect(page.get_by_role("link", name="summer-party")).to_be_visible()
+
+
 def test_a_file_is_dropped_and_its_unknown_column_is_used(chromium: Browser, system: System) -> None:
     with_file = """() => {
         const transfer = new DataTransfer();

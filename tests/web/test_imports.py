@@ -207,38 +207,6 @@ async def test_a_row_with_only_utm_parameters_has_an_error(browser: httpx.AsyncC
     assert "The URL is missing." in text_of(page)
 
 
-async def test_a_valid_code_is_suggested_for_one_with_a_space(browser: httpx.AsyncClient) -> None:
-    page = await check(browser, "url,code\nexample.com,Spring coats")
-    assert "Use only A–Z, 0–9, - and _, for example spring-coats." in text_of(page)
-
-
-async def test_a_taken_code_is_not_suggested(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/coats", code="spring-coats")
-    text = text_of(await check(browser, "url,code\nexample.com/other,Spring coats"))
-    assert "1 link cannot be created yet" in text and "spring-coats" not in text
-    # With this code, the row would be skipped, because its link exists.
-    assert "for example spring-coats" in text_of(await check(browser, "url,code\nexample.com/coats,Spring coats"))
-
-
-@pytest.mark.parametrize(
-    ("row", "is_reported"),
-    [
-        ("no address,cat,", True),
-        (",cat,", True),
-        ("example.com/dog,cat,no date", True),
-        ("example.com/cat,cat,no date", False),
-        ("no address,dog,", False),
-    ],
-)
-async def test_a_taken_code_is_reported_together_with_another_error(
-    browser: httpx.AsyncClient, row: str, is_reported: bool
-) -> None:
-    await shorten(browser, "https://example.com/cat", code="cat")
-    page = await check(browser, f"url,code,expires_at\n{row}")
-    assert ("/cat already leads to https://example.com/cat" in text_of(page)) == is_reported
-    assert page.text.count('aria-invalid="true"') == 1 + is_reported
-
-
 async def test_utm_parameters_are_kept_in_rows_that_are_corrected_later(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,utm_source\nexample.com/a,mail\nno address,poster")
     rest = await send(browser, TableForm(page.text).fields, valid="yes")

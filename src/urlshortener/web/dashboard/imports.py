@@ -31,7 +31,7 @@ from urlshortener.transfer.spreadsheet import format_rows
 from urlshortener.web.csv_export import csv_file
 from urlshortener.web.dashboard import IMPORT
 from urlshortener.web.dashboard.forms import read_parts
-from urlshortener.web.dashboard.import_errors import describe_errors
+from urlshortener.web.dashboard.import_errors import RowErrors, describe_errors
 from urlshortener.web.dashboard.import_table import (
     ADVICE,
     COLUMNS,
@@ -388,7 +388,7 @@ async def _table_page(
     state: _Import,
     *,
     problem: str = "",
-    errors: Mapping[int, Mapping[str, str]] | None = None,
+    errors: RowErrors = RowErrors(),  # noqa: B008 (a frozen value)
     existing: Mapping[int, str] | None = None,
     duplicates: Mapping[int, str] | None = None,
     new_titles: Mapping[int, NewTitle] | None = None,
@@ -404,7 +404,8 @@ async def _table_page(
         table=table.first_part(),
         rest=await asyncio.to_thread(table.pack, PART_ROWS) if len(table.rows) > PART_ROWS else "",
         state=state,
-        errors=errors or {},
+        errors=errors.messages,
+        suggested_codes=errors.suggested_codes,
         duplicates=duplicates or {},
         existing=existing or {},
         new_titles=new_titles or {},

@@ -31,3 +31,12 @@ document.addEventListener("input", ({ target }) => {
   if (document.querySelector(".cells [aria-invalid]")) return;
   for (const outdated of document.querySelectorAll("#errors, #error-count, [name=valid]")) outdated.style.visibility = "hidden";
 });
+
+// The button in an error message enters the suggested code.
+document.addEventListener("click", ({ target }) => {
+  if (!target.matches(".cells .error button")) return;
+  const field = target.parentElement.previousElementSibling;
+  field.value = target.value;
+  field.focus();
+  field.dispatchEvent(new Event("input", { bubbles: true }));
+});
