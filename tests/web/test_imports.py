@@ -219,7 +219,7 @@ async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: htt
     assert "Create only the 1 link without errors" in text_of(page)
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
     assert "Remaining links 1 link has been created so far." in text_of(rest)
-    [created] = re.findall('href="(/ui/import/[^"]*)"', rest.text)
+    [created] = re.findall('href="(/ui/import/[^"]*)" target="_blank"', rest.text)  # the other rows must stay open
     assert codes_in(await browser.get(created)) == ["cat"]
     assert ("code", "cat") not in TableForm(rest.text).fields
     others = await send(browser, corrected(rest, "no address", "https://example.com/"))
