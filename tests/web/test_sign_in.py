@@ -84,6 +84,12 @@ async def test_a_wrong_key_does_not_sign_in(visitor: httpx.AsyncClient) -> None:
             "session-443",
             "; Secure",
         ),
+        (
+            {"Host": "127.0.0.1:8080", "Origin": "https://s.example", "Sec-Fetch-Site": "same-origin"},
+            "127.0.0.1",
+            "session-8080",
+            "; Secure",
+        ),
     ],
 )
 async def test_the_name_and_attributes_of_the_cookie_depend_on_port_and_scheme(

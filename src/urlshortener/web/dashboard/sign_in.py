@@ -221,12 +221,14 @@ class SignIn:
     def _signed_in(self, request: Request, token: str, page: str = HOME) -> Response:
         # With htmx, load the page normally. Otherwise, screen readers do not notice that the sign-in has succeeded.
         response = Response(headers={"HX-Redirect": page}) if is_scripted(request) else redirect(page)
+        # The browser's Origin header reveals TLS even if a proxy forwards neither the host nor the scheme.
+        uses_tls = self._public_url.uses_tls(request.scope) or request.headers.get("origin", "").startswith("https:")
         response.set_cookie(
             self._cookie_name(request),
             token,
             max_age=int(SESSION_LIFETIME.total_seconds()),
             path="/ui",
-            secure=self._public_url.uses_tls(request.scope),
+            secure=uses_tls,
             httponly=True,
             samesite="lax",
         )
