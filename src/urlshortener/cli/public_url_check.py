@@ -60,7 +60,8 @@ async def check_public_url(settings: Settings) -> list[Finding]:
 def _proxy_advice(settings: Settings) -> Message:
     return Message(
         "Configure Caddy or nginx to forward HTTPS requests to port %(port)s, and set `TRUSTED_PROXIES` to the proxy’s "
-        "IP address. The file docs/one-server.md in the source code has examples for both.",
+        "IP address. nginx must also set the headers `Host`, `X-Forwarded-For` and `X-Forwarded-Proto`. "
+        "The file docs/one-server.md in the source code has complete examples, including a systemd service.",
         port=str(settings.shortener_port),  # a number would get a thousands separator
     )
 
@@ -140,7 +141,10 @@ def _explain_failure(subject: str, problem: Exception, *, in_cluster: bool) -> F
             )
             return error(subject, description, advice)
         case ssl.SSLCertVerificationError():
-            advice = Message("Renew it. If that fails, the log of the proxy or of certbot has the reason.")
+            advice = Message(
+                "Get a new one from a trusted authority, such as Let’s Encrypt. "
+                "If that fails, the log of the proxy or of certbot has the reason."
+            )
             description = Message("its certificate is not valid: %(reason)s", reason=problem.verify_message)
             return error(subject, description, advice)
         case TimeoutError():
