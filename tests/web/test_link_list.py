@@ -233,6 +233,16 @@ async def test_a_search_with_results_offers_to_search_deleted_links(browser: htt
     assert follow(await browser.get("/ui?q=cat"), "Search deleted links") == "/ui?q=cat&state=deleted"
 
 
+async def test_a_search_with_other_results_names_a_deleted_link_with_this_code(browser: httpx.AsyncClient) -> None:
+    for code in ("cat", "cat-2"):
+        await shorten(browser, "https://example.com/", code=code)
+    assert "has been deleted" not in text_of(await browser.get("/ui?q=cat"))
+    await change(browser, action="delete", code="cat")
+    page = await browser.get("/ui?q=cat")
+    assert "The link /cat has been deleted." in text_of(page) and "cat-2" in text_of(page)
+    assert 'aria-label="Restore cat"' in (await browser.get(follow(page, "Show the deleted link"))).text
+
+
 async def test_an_empty_list_says_what_to_do_next(browser: httpx.AsyncClient) -> None:
     assert "Paste a long URL above" in text_of(await browser.get("/ui"))
     assert "There are no deleted links." in text_of(await browser.get("/ui?state=deleted"))

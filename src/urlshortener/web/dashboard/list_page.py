@@ -268,7 +268,7 @@ class ListPages:
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
             new_tag_name=view.tag and not page.links and await self._links.find_new_tag_name(principal, view.tag),
-            is_deleted_code=not page.links and view.state != DELETED and await self._is_deleted(principal, view.q),
+            is_deleted_code=view.state != DELETED and not view.after and await self._is_deleted(principal, view.q),
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
