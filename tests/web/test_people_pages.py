@@ -464,3 +464,13 @@ async def test_the_list_shows_whether_an_invitation_still_works(
     page = text_of(await browser.get("/ui/people"))
     assert f"{ANA} has no password yet" in page
     assert "ben@example.org has a reset link valid until Nov 25, 2026, 10:00" in page
+
+
+@pytest.mark.parametrize("role", [Role.VIEWER, Role.EDITOR, Role.ADMIN])
+async def test_people_who_cannot_create_api_keys_are_told_how_to_get_one(
+    browser: httpx.AsyncClient, people: People, role: Role
+) -> None:
+    await sign_in(browser, people, role)
+    has_menu_entry = 'href="/ui/account#api"' in (await browser.get("/ui")).text
+    has_advice = "ask an admin to create an API key" in (await browser.get("/ui/account")).text
+    assert has_menu_entry == has_advice == (role is not Role.ADMIN)

@@ -30,7 +30,7 @@ _PROBLEMS: dict[int | str, tuple[str, str]] = {
         Message("This link does not work yet"),
         Message("It will become active later. Try again then, or ask the person who shared it."),
     ),
-    403: (Message("Not allowed"), Message("Your role does not allow this. Ask an admin to change it.")),
+    403: (Message("Not allowed"), Message("Your role does not allow this. Ask an admin for help.")),
     404: (
         Message("Link not found"),
         Message("Check that the address is complete and spelled correctly."),

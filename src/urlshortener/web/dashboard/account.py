@@ -18,6 +18,7 @@ from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.render import reader_zone, redirect, render
 from urlshortener.web.dashboard.sign_in import SignIn
 from urlshortener.web.limits import RequestLimits
+from urlshortener.web.public_url import PublicUrl
 
 _MAX_SHOWN_SESSIONS = 10
 
@@ -25,10 +26,11 @@ _MAX_SHOWN_SESSIONS = 10
 class AccountPage:
     """Shows people only their own account."""
 
-    def __init__(self, people: People, sessions: Sessions, sign_in: SignIn) -> None:
+    def __init__(self, people: People, sessions: Sessions, sign_in: SignIn, public_url: PublicUrl) -> None:
         self._people = people
         self._sessions = sessions
         self._sign_in = sign_in
+        self._public_url = public_url
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the sessions of the principal, and a form for a new password if they have one."""
@@ -75,5 +77,6 @@ class AccountPage:
             is_saved="saved" in request.query_params and error is None,
             sessions=[(session, read_user_agent(session.user_agent)) for session in shown],
             hidden_count=len(sessions) - len(shown),
+            origin=self._public_url.of(request.scope),
             zone=reader_zone(request),
         )

@@ -90,7 +90,7 @@ def dashboard_routes(
     people_pages = PeoplePages(people, public_url)
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url)
     live = LivePage(links, analytics, explainer, systems, now)
-    account = AccountPage(people, sessions, sign_in)
+    account = AccountPage(people, sessions, sign_in, public_url)
     credentials = CredentialFinder(people, api_keys, account_history, now)
     activity = ActivityPage(links, credentials, account_history, public_url, now)
     undo = UndoPage(links, credentials, public_url, now)
