@@ -151,9 +151,11 @@ class ListPages:
                 return {"deleted": form["replaces"]}
         return {"replaces": form["replaces"]}
 
-    async def _is_deleted(self, principal: Principal, text: str) -> bool:
-        """Whether a text is the code of a deleted link."""
-        link = (await self._links.get_many(principal, [text])).get(text) if is_link_key(text) else None
+    async def _is_search_for_deleted_code(self, principal: Principal, view: ListView) -> bool:
+        """Whether the search is the code of a deleted link, which the list therefore leaves out."""
+        if view.state == DELETED or view.after or not is_link_key(view.q):
+            return False
+        link = (await self._links.get_many(principal, [view.q])).get(view.q)
         return link is not None and link.is_deleted
 
     async def _find_renamed(self, principal: Principal, tags: Iterable[str]) -> Mapping[str, str]:
@@ -237,9 +239,10 @@ class ListPages:
         view = ListView.read(request.query_params, origin, reader_zone(request))
         after = parse_cursor(view.after, view.effective_sort) if view.after else None
         page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.effective_sort)
-        total, counts = await asyncio.gather(
+        total, counts, is_deleted_code = await asyncio.gather(
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),
+            self._is_search_for_deleted_code(principal, view),
         )
         deleted = await self._find_deleted(request, principal)
         undo = Undo.from_url(request)
@@ -268,7 +271,7 @@ class ListPages:
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
             new_tag_name=view.tag and not page.links and await self._links.find_new_tag_name(principal, view.tag),
-            is_deleted_code=view.state != DELETED and not view.after and await self._is_deleted(principal, view.q),
+            is_deleted_code=is_deleted_code,
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
