@@ -7,6 +7,7 @@ import pytest
 
 from tests.web.imports import check
 from tests.web.pages import shorten, text_of
+from urlshortener.web.dashboard.import_table import PART_ROWS
 
 
 def suggestions(page: httpx.Response) -> list[str]:
@@ -36,10 +37,33 @@ async def test_a_free_code_is_suggested_for_an_invalid_or_taken_one(
     assert re.findall(r"<noscript>\(e\.g\. (.*)\)</noscript>", page.text) == suggested
 
 
-async def test_the_code_of_the_rows_own_link_is_suggested(browser: httpx.AsyncClient) -> None:
+@pytest.mark.parametrize(
+    ("rows", "suggested"),
+    [
+        (["EXAMPLE.com/watch?v=a,mail"], ["intro-video"]),
+        (["example.com/watch?v=a,mail"] * 2, ["intro-video"]),
+        (["example.com/watch?v=b,mail"], ["intro-video-2"]),
+        (["example.com/watch?v=a,poster"], ["intro-video-2"]),
+    ],
+)
+async def test_a_taken_code_is_suggested_only_if_its_link_has_the_same_target(
+    browser: httpx.AsyncClient, rows: list[str], suggested: list[str]
+) -> None:
     """The code was corrected during an earlier import, but not in the file. With it, the row is skipped."""
-    await shorten(browser, "https://example.com/coats", code="spring-coats")
-    assert suggestions(await check(browser, "url,code\nexample.com/coats,Spring coats")) == ["spring-coats"]
+    await shorten(browser, "https://example.com/watch?v=a&utm_source=mail", code="intro-video")
+    table = "url,utm_source,code\n" + "".join(f"{row},Intro video\n" for row in rows)
+    assert suggestions(await check(browser, table)) == suggested
+
+
+async def test_the_code_of_a_row_in_a_later_part_is_not_suggested(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/old", code="cat")
+    table = "url,code\nexample.com/new,cat\n" + "example.com/,\n" * PART_ROWS + "example.com/printed,cat-2"
+    assert suggestions(await check(browser, table)) == ["cat-3"]
+
+
+async def test_at_most_100_codes_are_suggested(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\n" + "".join(f"example.com/,Store {number}\n" for number in range(101)))
+    assert suggestions(page) == [f"store-{number}" for number in range(100)]
 
 
 @pytest.mark.parametrize(

@@ -1,13 +1,16 @@
-"""The error messages beside the cells of an imported table."""
+"""The error messages beside the cells of an imported table, and the codes that they suggest."""
 
-from collections.abc import Mapping, Set
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from urlshortener.errors import Gone, InvalidCode, InvalidRequest, KeyReused
+from urlshortener.errors import Gone, InvalidCode, InvalidRequest, KeyReused, LinkExists
 from urlshortener.link_key import fold_case
 from urlshortener.links.codes import check_new_code
 from urlshortener.links.link import Link
+from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.service import LinkService
+from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import unescape_formula
@@ -20,6 +23,7 @@ from urlshortener.web.dashboard.link_form import (
     taken_code_error,
     with_scheme,
 )
+from urlshortener.web.dashboard.utm_parameters import add_parameters
 
 _MAX_SUGGESTIONS = 100
 _MAX_ALTERNATIVES = 5  # for each row
@@ -27,48 +31,58 @@ _MAX_ALTERNATIVES = 5  # for each row
 
 @dataclass(frozen=True, slots=True)
 class RowErrors:
-    """Both mappings are keyed by the position of a row."""
+    """What the preview shows beside the cells with errors, keyed by the position of the row."""
 
     messages: Mapping[int, Mapping[str, str]] = field(default_factory=dict)  # then by column
     suggested_codes: Mapping[int, str] = field(default_factory=dict)
 
 
 async def describe_errors(
-    links: LinkService, principal: Principal, table: LinkTable, errors: Mapping[int, InvalidRequest]
+    links: LinkService,
+    principal: Principal,
+    table: LinkTable,
+    errors: Mapping[int, InvalidRequest],
+    own_hosts: OwnHosts,
 ) -> RowErrors:
     """Return the messages for these errors, and replacements for up to 100 invalid or taken codes.
 
     Validation stops at the first error of a row, so its code is checked here too. This finds only links of the same
     space whose code has the same case. Other conflicts are reported once the row has no other error.
     """
-    rows = [dict(zip(table.columns, cells, strict=True)) for cells in table.first_part().rows]
-    wanted = {position: code for position in sorted(errors) if (code := _valid_code(_code_of(rows[position])))}
-    saved = await links.get_many(principal, set(wanted.values()))
-    existing = {position: saved[code] for position, code in wanted.items() if code in saved}
-    own = {position: link.code for position, link in existing.items() if _is_link_of_row(link, rows[position])}
-    messages = {
-        position: _messages(error, rows[position], None if position in own else existing.get(position))
-        for position, error in sorted(errors.items())
+    rows = {position: dict(zip(table.columns, table.rows[position], strict=True)) for position in sorted(errors)}
+    codes = {position: code for position, cells in rows.items() if (code := _usable_code(cells.get("code", "")))}
+    saved = await links.get_many(principal, set(codes.values()))
+    taken = {each: NewLink(_url_of(rows[each]), code) for each, code in codes.items() if code in saved}
+    checked = await links.check_many(principal, list(taken.values()), own_hosts)
+    existing = {position for position, error in zip(taken, checked, strict=True) if isinstance(error, LinkExists)}
+    conflicts = {position: saved[codes[position]] for position in taken if position not in existing}
+    messages = {each: _messages(errors[each], cells, conflicts.get(each)) for each, cells in rows.items()}
+    wanted = [(position, code) for position, code in codes.items() if "code" in messages[position]]
+    candidates = await _find_candidates(links, principal, dict(wanted[:_MAX_SUGGESTIONS]), existing)
+    return RowErrors(messages, await asyncio.to_thread(_choose_codes, candidates, table) if candidates else {})
+
+
+async def _find_candidates(
+    links: LinkService, principal: Principal, wanted: Mapping[int, str], existing: Collection[int]
+) -> Mapping[int, Sequence[str]]:
+    """Return the codes that each row can use. A row whose link exists gets its code, so that the row is skipped."""
+    options = {position: [code, *numbered_codes(code)[:_MAX_ALTERNATIVES]] for position, code in wanted.items()}
+    free = set(await links.free_codes(principal, [code for codes in options.values() for code in codes]))
+    return {
+        position: [wanted[position]] if position in existing else [code for code in codes if code in free]
+        for position, codes in options.items()
     }
-    to_replace = [position for position in wanted if "code" in messages[position]][:_MAX_SUGGESTIONS]
-    in_table = {fold_case(_code_of(cells)) for cells in rows}
-    free = await _find_free_codes(links, principal, {each: wanted[each] for each in to_replace}, in_table)
-    misspelled = {each: own[each] for each in to_replace if each in own and fold_case(own[each]) not in in_table}
-    return RowErrors(messages, free | misspelled)
 
 
-async def _find_free_codes(
-    links: LinkService, principal: Principal, wanted: Mapping[int, str], in_table: Set[str]
-) -> dict[int, str]:
-    """Return a different free code for each row: the wanted one if possible, otherwise one with a number."""
-    candidates = {position: [code, *numbered_codes(code)[:_MAX_ALTERNATIVES]] for position, code in wanted.items()}
-    free_codes = await links.free_codes(principal, [code for codes in candidates.values() for code in codes])
-    free = set(map(fold_case, free_codes)) - in_table
+def _choose_codes(candidates: Mapping[int, Sequence[str]], table: LinkTable) -> dict[int, str]:
+    """Return the first candidate of each row that is neither in the table nor chosen for another row."""
+    column = table.columns.index("code")
+    used = {fold_case(_read_code(cells[column])) for cells in table.rows}
     chosen = {}
     for position, codes in candidates.items():
-        if code := next((code for code in codes if fold_case(code) in free), None):
+        if code := next((code for code in codes if fold_case(code) not in used), None):
             chosen[position] = code
-            free.remove(fold_case(code))
+            used.add(fold_case(code))
     return chosen
 
 
@@ -77,34 +91,33 @@ def _messages(error: InvalidRequest, cells: Mapping[str, str], conflict: Link | 
     if isinstance(error, KeyReused | Gone):
         return {"url": Message("A link was already created from this row. Change it in the list of links.")}
     messages = {column or "url": message for column, message in error_messages(error, cells).items()}
-    code = _code_of(cells)
+    code = _read_code(cells.get("code", ""))
     if suggest_code(code):
         messages["code"] = Message("Use only A–Z, 0–9, - and _, without spaces.")
     elif conflict:
         messages.setdefault("code", error_message(taken_code_error(conflict)))
-    elif code and (invalid := _spelling_error(code)):
+    elif code and (invalid := _code_error(code)):
         messages.setdefault("code", error_message(invalid))
     return messages
 
 
-def _code_of(cells: Mapping[str, str]) -> str:
-    return unescape_formula(cells.get("code", "").strip())
+def _url_of(cells: Mapping[str, str]) -> str:
+    return add_parameters(with_scheme(cells.get("url", "")), cells)
 
 
-def _valid_code(typed: str) -> str | None:
-    """Return a typed code if it is valid, otherwise its corrected spelling if there is one."""
-    return suggest_code(typed) if _spelling_error(typed) else typed
+def _read_code(cell: str) -> str:
+    return unescape_formula(cell.strip())
 
 
-def _spelling_error(code: str) -> InvalidCode | None:
+def _usable_code(cell: str) -> str | None:
+    """Return the code in a cell if it is valid, otherwise its corrected spelling if there is one."""
+    code = _read_code(cell)
+    return suggest_code(code) if _code_error(code) else code
+
+
+def _code_error(code: str) -> InvalidCode | None:
     try:
         check_new_code(code)
     except InvalidCode as error:
         return error
     return None
-
-
-def _is_link_of_row(link: Link, cells: Mapping[str, str]) -> bool:
-    """Whether the import would probably skip this row. The saved target may also have the row's UTM parameters."""
-    url = with_scheme(cells.get("url", ""))
-    return not link.is_deleted and link.target.partition("?")[0].rstrip("/") == url.partition("?")[0].rstrip("/")

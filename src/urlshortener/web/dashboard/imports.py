@@ -156,11 +156,11 @@ class ImportPages:
         new, _ = await _read_rows(request, table)
         found = await self._find_duplicates(request, principal, new)
         duplicates = {position: code for position, code in found.items() if position not in errors}
-        existing = _existing_codes(errors)
+        existing, own_hosts = _existing_codes(errors), self._public_url.own_hosts(request.scope)
         return await _table_page(
             table,
             state,
-            errors=await describe_errors(self._links, principal, table, _errors_to_correct(errors)),
+            errors=await describe_errors(self._links, principal, table, _errors_to_correct(errors), own_hosts),
             existing=existing,
             duplicates=duplicates,
             new_titles=await find_new_titles(self._links, principal, new, existing),
