@@ -224,7 +224,7 @@ async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: htt
     assert ("code", "cat") not in TableForm(rest.text).fields
     others = await send(browser, corrected(rest, "no address", "https://example.com/"))
     result = await browser.get(others.headers["Location"])
-    assert codes_in(result) == ["cat", "dog"] and "rows that you corrected afterwards come last" in result.text
+    assert codes_in(result) == ["cat", "dog"] and "Check the order" in result.text
 
 
 async def test_an_emptied_row_is_not_reported_as_a_created_link(browser: httpx.AsyncClient) -> None:

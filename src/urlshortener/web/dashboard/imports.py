@@ -226,7 +226,6 @@ class ImportPages:
             titles_and_urls=_titles_and_urls(links, origin) if total <= _SHOWN_ROWS else "",
             total=total,
             skipped=state.skipped,
-            may_differ_from_table=bool(state.done or state.skipped),
             can_copy_all=can_copy_all,
             origin=origin,
             address=request.url.path,
