@@ -238,9 +238,10 @@ async def test_a_search_with_other_results_names_a_deleted_link_with_this_code(b
         await shorten(browser, "https://example.com/", code=code)
     assert "has been deleted" not in text_of(await browser.get("/ui?q=cat"))
     await change(browser, action="delete", code="cat")
-    page = await browser.get("/ui?q=cat")
+    page = await browser.get("/ui?q=Cat")
     assert "The link /cat has been deleted." in text_of(page) and "cat-2" in text_of(page)
-    assert 'aria-label="Restore cat"' in (await browser.get(follow(page, "Show the deleted link"))).text
+    deleted = await browser.get(follow(page, "Show the deleted link"))
+    assert 'aria-label="Restore cat"' in deleted.text and "has been deleted" not in deleted.text
 
 
 async def test_an_empty_list_says_what_to_do_next(browser: httpx.AsyncClient) -> None:

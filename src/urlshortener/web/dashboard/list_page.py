@@ -11,7 +11,7 @@ from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
-from urlshortener.link_key import domain_of, is_link_key
+from urlshortener.link_key import domain_of, fold_case, is_link_key
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, LinkFilter, LinkPage
@@ -151,12 +151,12 @@ class ListPages:
                 return {"deleted": form["replaces"]}
         return {"replaces": form["replaces"]}
 
-    async def _is_search_for_deleted_code(self, principal: Principal, view: ListView) -> bool:
-        """Whether the search is the code of a deleted link, which the list therefore leaves out."""
+    async def _find_deleted_code(self, principal: Principal, view: ListView) -> str:
+        """Return the code of a deleted link that is being searched for, or an empty string."""
         if view.state == DELETED or view.after or not is_link_key(view.q):
-            return False
-        link = (await self._links.get_many(principal, [view.q])).get(view.q)
-        return link is not None and link.is_deleted
+            return ""
+        found = await self._links.get_many(principal, {view.q, fold_case(view.q)})  # phones capitalise the first letter
+        return next((code for code, link in found.items() if link.is_deleted), "")
 
     async def _find_renamed(self, principal: Principal, tags: Iterable[str]) -> Mapping[str, str]:
         """Map each renamed tag to its current name."""
@@ -239,10 +239,10 @@ class ListPages:
         view = ListView.read(request.query_params, origin, reader_zone(request))
         after = parse_cursor(view.after, view.effective_sort) if view.after else None
         page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.effective_sort)
-        total, counts, is_deleted_code = await asyncio.gather(
+        total, counts, deleted_code = await asyncio.gather(
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),
-            self._is_search_for_deleted_code(principal, view),
+            self._find_deleted_code(principal, view),
         )
         deleted = await self._find_deleted(request, principal)
         undo = Undo.from_url(request)
@@ -271,7 +271,7 @@ class ListPages:
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
             new_tag_name=view.tag and not page.links and await self._links.find_new_tag_name(principal, view.tag),
-            is_deleted_code=is_deleted_code,
+            deleted_code=deleted_code,
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
