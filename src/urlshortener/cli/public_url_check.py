@@ -73,7 +73,8 @@ def _check_address(subject: str, settings: Settings) -> list[Finding]:
         return [note(subject, Message("short links work only on this machine"), advice)]
     if urlsplit(settings.public_url).scheme == "http":
         description = Message("does not use HTTPS, so passwords and API keys are sent unencrypted")
-        return [note(subject, description, _proxy_advice(settings))]
+        advice = Message("%(proxy)s Then change `PUBLIC_URL` to begin with `https://`.", proxy=_proxy_advice(settings))
+        return [note(subject, description, advice)]
     return []
 
 
