@@ -475,7 +475,7 @@ def test_a_double_click_does_not_reach_the_buttons_that_it_reveals(chromium: Bro
         assert page.evaluate("clicked") == ["Actions", "Expiry"]
 
 
-def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, system: System) -> None:
+def test_a_phone_shows_the_graph_and_the_last_click(chromium: Browser, system: System) -> None:
     code = create_link(system, title="A long title " * 5, tags=["newsletter"])
     follow_links(system, [code])
     wait_until(lambda: access_count(system, code) == 1, "the click is counted", within_seconds=30)
@@ -483,11 +483,10 @@ def test_a_phone_shows_the_graph_and_can_show_the_last_click(chromium: Browser, 
         sign_in(page, system)
         expect(page.locator(".links li", has_text=code).locator(".trend svg")).to_be_visible()
         page.goto(f"{pages_of(system)}/ui?q={code}")
-        for part in (".name > a", ".clicks", ".trend svg", ".tag", ".target", ".title"):
+        for part in (".name > a", ".clicks", ".trend svg", ".tag", ".target", ".title", ".last"):
             expect(page.locator(f".links {part}")).to_be_in_viewport(ratio=1)
-        page.get_by_text("Filter and sort").click()
-        page.get_by_label("Order").select_option("Last click")
-        expect(page.locator(".links .last")).to_be_visible()
+        page.set_viewport_size({"width": 800, "height": 800})  # a tablet
+        expect(page.locator(".links .last")).to_be_in_viewport(ratio=1)
 
 
 def test_only_wide_windows_show_the_host_before_each_code(chromium: Browser, system: System) -> None:
