@@ -67,6 +67,7 @@ _TYPES = {
     "import.js": "text/javascript",
     "live.js": "text/javascript",
     "password.js": "text/javascript",
+    "tags.js": "text/javascript",
     "style.css": "text/css",
     "icon.svg": "image/svg+xml",
     "values.svg": "image/svg+xml",

@@ -63,7 +63,6 @@ function prepare(root) {
   }
   showHost();
   addRowMenus();
-  addTagEditLinks();
   prepareTagField();
   rememberList();
   highlightMatches();
@@ -92,19 +91,9 @@ document.addEventListener("click", (event) => {
 
 document.addEventListener("keydown", ({ key }) => { if (key === "Escape") complain(""); });
 
-// The clicks of a period are loaded one row at a time, so only the browser can sort them.
-function sortTags() {
-  const body = document.querySelector("[data-sorted] tbody");
-  if (!body || body.querySelector("td > span")) return; // wait for the last row
-  const count = (row) => row.querySelector("data")?.value ?? -1;
-  const focused = document.activeElement;
-  body.append(...[...body.rows].sort((a, b) => count(b) - count(a)));
-  focused.focus({ preventScroll: true });
-}
-
+// The page "Tags" begins to load its rows before tags.js has arrived, so their errors are handled here.
 document.addEventListener("htmx:afterRequest", ({ target, detail }) => {
   if (target.matches(".tags td[colspan]") && !detail.successful) target.textContent = "–";
-  sortTags();
 });
 
 function setAndFireInput(field, state) {
@@ -679,19 +668,6 @@ function addRowMenus() {
   for (const cell of template ? document.querySelectorAll(".row-action:not(:has(.more))") : []) {
     cell.append(template.content.cloneNode(true));
     cell.lastChild.ariaLabel += codeOf(cell.closest("li"));
-  }
-}
-
-// In the HTML, these links would exceed the size limit. Without scripts, the page of a tag has the same form.
-function addTagEditLinks() {
-  const template = document.getElementById("edit-tag");
-  for (const row of template ? document.querySelectorAll(".tags tr:not(:has(.screen))") : []) {
-    const cell = Object.assign(row.insertCell(), { className: "screen" });
-    const tag = row.querySelector(".tag");
-    if (!tag) continue;
-    cell.append(template.content.cloneNode(true));
-    cell.lastChild.href = `${tag.href}${tag.search ? "&" : "?"}edit=1`;
-    cell.lastChild.ariaLabel += tag.textContent;
   }
 }
 
