@@ -244,6 +244,17 @@ async def test_a_search_with_other_results_names_a_deleted_link_with_this_code(b
     assert 'aria-label="Restore cat"' in deleted.text and "has been deleted" not in deleted.text
 
 
+async def test_a_search_shows_its_results_if_deleted_links_cannot_be_looked_up(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def unavailable(*_: object) -> None:
+        raise StoreUnavailable("The database does not answer.")
+
+    await shorten(browser, "https://example.com/", code="cat")
+    monkeypatch.setattr(LinkService, "get_many", unavailable)
+    assert 'href="/ui/links/cat"' in (await browser.get("/ui?q=cat")).text
+
+
 async def test_an_empty_list_says_what_to_do_next(browser: httpx.AsyncClient) -> None:
     assert "Paste a long URL above" in text_of(await browser.get("/ui"))
     assert "There are no deleted links." in text_of(await browser.get("/ui?state=deleted"))

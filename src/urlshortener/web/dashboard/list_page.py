@@ -155,7 +155,11 @@ class ListPages:
         """Return the code of a deleted link that is being searched for, or an empty string."""
         if view.state == DELETED or view.after or not is_link_key(view.q):
             return ""
-        found = await self._links.get_many(principal, {view.q, fold_case(view.q)})  # phones capitalise the first letter
+        spellings = {view.q, fold_case(view.q)}  # phones capitalise the first letter
+        try:
+            found = await self._links.get_many(principal, spellings)
+        except Unavailable:
+            return ""
         return next((code for code, link in found.items() if link.is_deleted), "")
 
     async def _find_renamed(self, principal: Principal, tags: Iterable[str]) -> Mapping[str, str]:
@@ -244,7 +248,7 @@ class ListPages:
             read_counts(self._analytics, [link.code for link in page.links], view.days),
             self._find_deleted_code(principal, view),
         )
-        deleted = await self._find_deleted(request, principal)
+        deleted = await self._find_just_deleted(request, principal)
         undo = Undo.from_url(request)
         changed = {*request.query_params.getlist("changed"), *undo.versions}
         has_form = principal.has(Role.EDITOR) and not is_partial(request)
@@ -328,7 +332,7 @@ class ListPages:
         except NotFound:
             return None
 
-    async def _find_deleted(self, request: Request, principal: Principal) -> Sequence[str]:
+    async def _find_just_deleted(self, request: Request, principal: Principal) -> Sequence[str]:
         """The codes of the links that were just deleted, unless they have been restored."""
         codes = request.query_params.getlist("deleted")
         try:
