@@ -223,6 +223,9 @@ class FakeLinkRepository:
     async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
         raise NotImplementedError
 
+    async def is_any_key_used(self, keys: Collection[str], *, space: str = "") -> bool:
+        raise NotImplementedError
+
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
         """Only filters by tag."""
         await self._called("find_codes")

@@ -562,6 +562,9 @@ async def test_links_are_found_by_their_idempotency_keys(store: SqlLinkRepositor
     assert await store.find_created("c-", "c-~") == []
     assert [link.code for link in await store.find_created("a-", "a-~", 1)] == ["first"]
     assert [await store.count_created(prefix, prefix + "~") for prefix in ("a-", "b-", "c-")] == [2, 1, 0]
+    assert await store.is_any_key_used(["a-0", "a-2"]) and await store.is_any_key_used(["a-3"])
+    assert not await store.is_any_key_used(["a-", "a-4"]) and not await store.is_any_key_used([])
+    assert not await store.is_any_key_used(["a-2"], space="team")
 
 
 async def test_the_codes_of_matching_links_are_found(store: SqlLinkRepository) -> None:

@@ -6,6 +6,7 @@ import re
 import zlib
 from collections.abc import Sequence
 from typing import Any
+from unittest.mock import AsyncMock
 
 import httpx
 import pytest
@@ -215,7 +216,7 @@ async def test_utm_parameters_are_kept_in_rows_that_are_corrected_later(browser:
 
 
 async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: httpx.AsyncClient) -> None:
-    page = await check(browser, "url,code\nhttps://example.com/,cat\nno address,dog")
+    page = await check(browser, "url,code\nno address,dog\nhttps://example.com/,cat")
     assert "Create only the 1 link without errors" in text_of(page)
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
     assert "Remaining links 1 link has been created so far." in text_of(rest)
@@ -224,7 +225,34 @@ async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: htt
     assert ("code", "cat") not in TableForm(rest.text).fields
     others = await send(browser, corrected(rest, "no address", "https://example.com/"))
     result = await browser.get(others.headers["Location"])
-    assert codes_in(result) == ["cat", "dog"] and "Check the order" in result.text
+    assert codes_in(result) == ["dog", "cat"]
+
+
+async def test_corrected_rows_keep_their_position_in_a_long_table(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "\n".join(["url", *LONG_URLS[:5], "no address", *LONG_URLS[6:1_100]]))
+    page = await send(browser, TableForm(page.text).fields, valid="yes")
+    page = await send(browser, TableForm(page.text).fields)
+    for _ in range(2):
+        result = await send(browser, corrected(page, "no address", LONG_URLS[5]))
+        assert await urls_in(browser, result.headers["Location"]) == LONG_URLS[:1_100]
+
+
+async def test_a_row_is_not_created_twice_if_it_is_corrected_on_an_earlier_page_too(browser: httpx.AsyncClient) -> None:
+    first = await check(browser, "\n".join(["url", "no address", LONG_URLS[1]]))
+    rest = await send(browser, TableForm(first.text).fields, valid="yes")
+    for page in (rest, first):
+        result = await send(browser, corrected(page, "no address", LONG_URLS[0]))
+        assert await urls_in(browser, result.headers["Location"]) == LONG_URLS[:2]
+
+
+async def test_during_an_outage_the_page_says_that_other_rows_were_processed(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first = await check(browser, "url\nno address\nexample.com/b")
+    rest = await send(browser, TableForm(first.text).fields, valid="yes")
+    monkeypatch.setattr(LinkService, "check_many", AsyncMock(side_effect=StoreUnavailable("No answer.")))
+    pages = [text_of(await send(browser, TableForm(page.text).fields, check="yes")) for page in (first, rest)]
+    assert ["have already been processed" in page for page in pages] == [False, True]
 
 
 async def test_an_emptied_row_is_not_reported_as_a_created_link(browser: httpx.AsyncClient) -> None:

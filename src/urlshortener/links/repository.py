@@ -183,6 +183,10 @@ class LinkRepository(Protocol):
         """Count the links that `find_created` would return without a limit."""
         ...
 
+    async def is_any_key_used(self, keys: Collection[str], *, space: str = "") -> bool:
+        """Return whether one of these idempotency keys is stored, even if its link is deleted."""
+        ...
+
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         """Return at most `limit` tags that links have, the most used tags first."""
         ...

@@ -184,6 +184,11 @@ class LinkService:
         principal.require(Role.EDITOR)
         return await self._repository.count_created(key_prefix, key_prefix + _LAST_CHARACTER, space=principal.space)
 
+    async def is_any_key_used(self, principal: Principal, keys: Collection[str]) -> bool:
+        """Return whether a link was created with one of these idempotency keys, even if it was deleted since."""
+        principal.require(Role.EDITOR)
+        return await self._repository.is_any_key_used(keys, space=principal.space)
+
     async def update(
         self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts, *, version: int | None = None
     ) -> Link:

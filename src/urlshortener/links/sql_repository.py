@@ -445,6 +445,11 @@ class SqlLinkRepository:
         ((count,),) = await self._database.read_slowly(partial(fetch_all, statement=statement))
         return int(count)
 
+    async def is_any_key_used(self, keys: Collection[str], *, space: str = "") -> bool:
+        stored = idempotency_keys.c
+        statement = select(stored.key).where(stored.owner == space, self._database.any_of(stored.key, keys)).limit(1)
+        return bool(await self._database.read(partial(fetch_all, statement=statement)))
+
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         return await read_counts(self._database, limit, space)
 

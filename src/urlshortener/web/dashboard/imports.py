@@ -4,7 +4,7 @@ import asyncio
 import dataclasses
 import re
 import secrets
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Container, Mapping, Sequence
 from dataclasses import dataclass
 
 from starlette.requests import Request
@@ -88,14 +88,13 @@ class _Import:
         return range(len(table.rows) - self.failed)
 
     @property
-    def table_prefix(self) -> str:
-        """The prefix of the idempotency keys of all parts."""
+    def key_prefix(self) -> str:
+        """The prefix of the idempotency keys of all rows."""
         return f"page-{self.id}-"
 
-    @property
-    def key_prefix(self) -> str:
-        """The prefix of the idempotency keys of the next part."""
-        return f"{self.table_prefix}{self.done:06}"
+    def keys(self, table: LinkTable) -> list[str]:
+        """Return the idempotency key of each row. Keys sort like the rows of the original table."""
+        return [f"{self.key_prefix}{number:06}" for number in table.numbers]
 
 
 class ImportPages:
@@ -165,7 +164,7 @@ class ImportPages:
             duplicates=duplicates,
             new_titles=await find_new_titles(self._links, principal, new, existing),
             updated=updated,
-            created=await self._links.count_created(principal, state.table_prefix) if state.done else 0,
+            created=await self._links.count_created(principal, state.key_prefix) if state.done else 0,
         )
 
     async def _update_titles(
@@ -205,7 +204,7 @@ class ImportPages:
     async def show_links(self, request: Request, principal: Principal) -> Response:
         """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""
         state = _Import.parse(request.path_params["id"])
-        total = await self._links.count_created(principal, state.table_prefix)
+        total = await self._links.count_created(principal, state.key_prefix)
         if not total and not state.skipped:
             raise NotFound(Message("These links were created more than 30 days ago, or have been deleted."))
         origin = self._public_url.of(request.scope)
@@ -213,13 +212,13 @@ class ImportPages:
             clicks = ExportedClicks(self._links, self._analytics)
             return await csv_file(clicks.read, principal, await self._all_created(principal, state, total), origin)
         if "qr" in request.query_params:
-            links = await self._links.find_created(principal, state.table_prefix, links_to_load(request))
+            links = await self._links.find_created(principal, state.key_prefix, links_to_load(request))
             now = self._analytics.calendar.now()
             return await show_qr_codes(
                 request, links, origin, request.url.path, total=min(total, MAX_QR_CODES), now=now
             )
         can_copy_all = total <= PART_ROWS
-        links = await self._links.find_created(principal, state.table_prefix, total if can_copy_all else _SHOWN_ROWS)
+        links = await self._links.find_created(principal, state.key_prefix, total if can_copy_all else _SHOWN_ROWS)
         return await render(
             "imported.html",
             links=links,
@@ -237,7 +236,7 @@ class ImportPages:
         """Load the links of a table with one query for each thousand rows, so that no query is slow."""
         links: list[Link] = []
         for thousands in range(1_000):  # row numbers in keys have six digits
-            links += await self._links.find_created(principal, f"{state.table_prefix}{thousands:03}")
+            links += await self._links.find_created(principal, f"{state.key_prefix}{thousands:03}")
             if len(links) >= total:
                 break
         return links
@@ -287,7 +286,7 @@ class ImportPages:
             return redirect(f"{IMPORT}/{dataclasses.replace(state, skipped=skipped)}")
         rest = await asyncio.to_thread(table.only, failed)
         # Keep the id, so that the result also lists the links that were created so far.
-        has_links = await self._links.find_created(principal, state.table_prefix, 1)
+        has_links = await self._links.find_created(principal, state.key_prefix, 1)
         state = _Import(state.id, done, skipped=skipped) if has_links else _Import(skipped=skipped)
         return await self._preview(request, principal, rest, state, await self._check(request, principal, rest))
 
@@ -298,11 +297,12 @@ class ImportPages:
 
         If a row has an error other than LinkExists, nothing is created, unless `only_valid` is set.
         """
-        is_repeated = bool(await self._links.find_created(principal, state.key_prefix, 1))
+        keys = state.keys(table)
+        is_repeated = await self._links.is_any_key_used(principal, keys)
         errors = {} if is_repeated else await self._check(request, principal, table)
         if _errors_to_correct(errors) and not only_valid:
             return errors
-        refused = await self._create_rows(request, principal, table, state.key_prefix, errors)
+        refused = await self._create_rows(request, principal, table, keys, errors)
         taken = [position for position, error in refused.items() if isinstance(error, CodeTaken)]
         checked = await self._check(request, principal, table) if taken else {}  # only this finds LinkExists
         return errors | refused | {position: checked[position] for position in taken if position in checked}
@@ -321,12 +321,12 @@ class ImportPages:
         return errors | {position: taken_code_error(links[code]) for position, code in taken.items() if code in links}
 
     async def _create_rows(
-        self, request: Request, principal: Principal, table: LinkTable, key_prefix: str, known: Mapping[int, object]
+        self, request: Request, principal: Principal, table: LinkTable, keys: Sequence[str], known: Container[int]
     ) -> dict[int, InvalidRequest]:
         """Create the links of all rows without a known error. Return the errors of the others, by their position."""
         rows, errors = await _read_rows(request, table)
         new = {
-            position: dataclasses.replace(row, idempotency_key=f"{key_prefix}{position:04}")
+            position: dataclasses.replace(row, idempotency_key=keys[position])
             for position, row in rows.items()
             if position not in known
         }
