@@ -1,6 +1,7 @@
 """The findings that `urlshortener doctor` prints, and that the page "Health" shows."""
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import Enum
 
 from urlshortener.messages import Message, with_plain_numbers
@@ -26,6 +27,7 @@ class Finding:
     level: Level
     description: str
     advice: str = ""
+    examples: Mapping[str, str] = field(default_factory=dict)  # texts to copy, by label; only the page shows them
 
     def __str__(self) -> str:
         line = f"{self.level.value:5}  {self.subject}: {with_plain_numbers(self.description)}"

@@ -10,7 +10,7 @@ from starlette.requests import Request
 
 from tests.web.pages import text_of
 from urlshortener.errors import StoreUnavailable
-from urlshortener.findings import MISSING_CLICKS, Finding, error, note, ok
+from urlshortener.findings import MISSING_CLICKS, Finding, Level, error, note, ok
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.health import HealthPage
 from urlshortener.web.dashboard.render import PRINCIPAL
@@ -36,6 +36,15 @@ async def test_a_long_command_can_be_copied(browser: httpx.AsyncClient, findings
     command = f"urlshortener backup /{'long' * 15}"
     findings.append(note("backup", "none", f"Run `{command}`"))
     assert f'data-copy="{command}"' in (await browser.get("/ui/health")).text
+
+
+async def test_examples_can_be_copied_separately_and_with_the_problems(
+    browser: httpx.AsyncClient, findings: list[Finding]
+) -> None:
+    findings.append(Finding("proxy", Level.NOTE, "none", "Add one.", {"For Caddy:": "a {\n\t<b>\n}"}))
+    page = await browser.get("/ui/health")
+    assert 'data-copy="a {\n\t&lt;b&gt;\n}"' in page.text
+    assert 'Add one.\n\nFor Caddy:\na {\n\t&lt;b&gt;\n}"' in page.text
 
 
 async def test_only_long_advice_is_folded(browser: httpx.AsyncClient, findings: list[Finding]) -> None:

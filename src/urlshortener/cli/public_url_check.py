@@ -12,9 +12,10 @@ from email.utils import parsedate_to_datetime
 from urllib.parse import quote, urlsplit
 
 from urlshortener.bootstrap import backends
+from urlshortener.cli.proxy_examples import proxy_examples
 from urlshortener.clock import utc_now
 from urlshortener.errors import Unavailable
-from urlshortener.findings import Finding, error, note, ok
+from urlshortener.findings import Finding, Level, error, note, ok
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import is_loopback
 from urlshortener.links.selection import ACTIVE, LinkFilter
@@ -52,6 +53,7 @@ async def check_public_url(settings: Settings) -> list[Finding]:
                 host=settings.host,
                 proxy=_proxy_advice(settings),
             )
+            return [Finding("PUBLIC_URL", Level.NOTE, description, advice, proxy_examples(settings))]
         return [note("PUBLIC_URL", description, advice)]
     subject = f"PUBLIC_URL {url}"
     return [*await _check_answer(subject, settings), *_check_address(subject, settings)]
@@ -74,7 +76,7 @@ def _check_address(subject: str, settings: Settings) -> list[Finding]:
     if urlsplit(settings.public_url).scheme == "http":
         description = Message("does not use HTTPS, so passwords and API keys are sent unencrypted")
         advice = Message("%(proxy)s Then change `PUBLIC_URL` to begin with `https://`.", proxy=_proxy_advice(settings))
-        return [note(subject, description, advice)]
+        return [Finding(subject, Level.NOTE, description, advice, proxy_examples(settings))]
     return []
 
 
