@@ -12,7 +12,7 @@ from urlshortener import settings as settings_module
 from urlshortener.bootstrap.backends import ALLOWED_SCHEMES, check_urls
 from urlshortener.cli import main as cli
 from urlshortener.errors import ConfigError
-from urlshortener.settings import TABLE, Settings, find_misspelled
+from urlshortener.settings import TABLE, Settings, find_misspelled, find_variables
 
 CHECKOUT = Path(__file__).parents[1]
 
@@ -253,3 +253,8 @@ def test_help_lists_all_settings_and_commands(capsys: pytest.CaptureFixture[str]
     assert ended.value.code == 0
     assert all(f"  {setting.name}" in shown for setting in TABLE)
     assert all(command in shown for command in cli.COMMANDS)
+
+
+def test_the_variables_in_use_are_found_without_the_values_of_secrets() -> None:
+    environ = {"HOST": "::", "TIMEZONE": "", "HOME": "/", "LINKS_URL": "postgresql://a:b@c", "ADMIN_TOKEN_FILE": "/key"}
+    assert find_variables(environ) == {"HOST": "::", "LINKS_URL": None, "ADMIN_TOKEN_FILE": "/key"}

@@ -372,6 +372,17 @@ def find_misspelled(environ: Mapping[str, str]) -> dict[str, str]:
     return {name: meant[0] for name, meant in near.items() if meant}
 
 
+def find_variables(environ: Mapping[str, str]) -> dict[str, str | None]:
+    """Return the environment variables that are used as settings. The values of secrets are replaced by None."""
+    found: dict[str, str | None] = {}
+    for setting in TABLE:
+        if value := environ.get(setting.name):
+            found[setting.name] = None if setting.secret else value
+        elif setting.secret and (path := environ.get(f"{setting.name}_FILE")):
+            found[f"{setting.name}_FILE"] = path
+    return found
+
+
 TABLE = tuple(Setting(name=f.name.upper(), field=f.name, **f.metadata) for f in dataclasses.fields(Settings))
 _READ_URL = next(s.parse for s in TABLE if s.name == "LINKS_READ_URL")
 _MAX_SECRET_FILE_BYTES = 64 * 1024

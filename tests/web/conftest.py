@@ -54,6 +54,7 @@ from urlshortener.web.api.analytics import analytics_router
 from urlshortener.web.app import analytics_app, shortener_app
 from urlshortener.web.auth import ApiKeyAuth
 from urlshortener.web.dashboard import clicks
+from urlshortener.web.dashboard.health import HealthPage
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.routes import dashboard_routes
 from urlshortener.web.pages import use_brand
@@ -384,7 +385,7 @@ async def visitor(
         brands=brands,
         auth=ApiKeyAuth(API_KEY),
         public_url=origin,
-        examine=examine,
+        health=HealthPage(examine, analytics.explainer.read_waiting, TrustedProxies(PROXIES), origin, {}),
         systems={"links": "PostgreSQL", "stats": "Redis"},
         now=clock,
     )

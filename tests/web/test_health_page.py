@@ -1,11 +1,16 @@
 """The page "Health"."""
 
 import asyncio
-from collections.abc import Sequence
+import shlex
+import sys
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from ipaddress import ip_network
+from itertools import repeat
 from unittest.mock import AsyncMock
 
 import httpx
 import pytest
+from starlette.datastructures import Headers
 from starlette.requests import Request
 
 from tests.web.pages import text_of
@@ -14,8 +19,29 @@ from urlshortener.findings import MISSING_CLICKS, Finding, Level, error, note, o
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.health import HealthPage
 from urlshortener.web.dashboard.render import PRINCIPAL
+from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.trusted_proxies import TrustedProxies
 
-SCOPE = {"type": "http", "path": "/ui/health", "headers": [(b"host", b"go.example")]}
+PROXIES = TrustedProxies([ip_network("10.0.0.1")])
+
+
+def health_page(
+    examine: Callable[[], Awaitable[Sequence[Finding]]] | None = None,
+    waiting: int | Exception | None = 0,
+    public_url: str = "",
+    **variables: str | None,
+) -> HealthPage:
+    examine = examine or AsyncMock(return_value=[ok(MISSING_CLICKS, "none")])
+    return HealthPage(
+        examine, AsyncMock(side_effect=repeat(waiting)), PROXIES, PublicUrl(PROXIES, public_url), variables
+    )
+
+
+async def show(page: HealthPage, peer: str = "192.0.2.1", headers: Mapping[str, str] | None = None) -> str:
+    PRINCIPAL.set(ana := Principal("ana", Role.ADMIN))
+    raw = Headers({"host": "go.example", **(headers or {})}).raw
+    request = Request({"type": "http", "path": "/ui/health", "headers": raw, "client": (peer, 1)})
+    return text_of(httpx.Response(200, content=bytes((await page.show(request, ana)).body)))
 
 
 async def test_admins_see_problems_and_how_to_fix_them(browser: httpx.AsyncClient, findings: list[Finding]) -> None:
@@ -79,10 +105,8 @@ async def test_the_checks_run_once_for_all_who_look_at_the_page() -> None:
         await asyncio.sleep(0)
         return [ok("links", "answers")]
 
-    page = HealthPage(examine, AsyncMock(return_value=0))
-    request, ana = Request(SCOPE), Principal("ana", Role.ADMIN)
-    PRINCIPAL.set(ana)
-    await asyncio.gather(*(page.show(request, ana) for _ in range(3)))
+    page = health_page(examine)
+    await asyncio.gather(*(show(page) for _ in range(3)))
     assert runs == 1
 
 
@@ -95,10 +119,36 @@ async def test_the_checks_run_once_for_all_who_look_at_the_page() -> None:
     ],
 )
 async def test_waiting_clicks_are_shown(result: int | Exception | None, shown: str) -> None:
-    page = HealthPage(AsyncMock(return_value=[ok(MISSING_CLICKS, "none")]), AsyncMock(side_effect=[result]))
-    PRINCIPAL.set(ana := Principal("ana", Role.ADMIN))
-    body = (await page.show(Request(SCOPE), ana)).body
-    assert shown.encode() in body and b"No clicks are missing" in body and b"All clicks have been counted" not in body
+    text = await show(health_page(waiting=result))
+    assert shown in text and "No clicks are missing" in text and "All clicks have been counted" not in text
+
+
+FORWARDED = {"x-forwarded-for": "203.0.113.9", "x-forwarded-proto": "https"}
+
+
+@pytest.mark.parametrize(
+    ("peer", "headers", "shown"),
+    [
+        ("10.0.0.1", FORWARDED, "is trusted, and reports that you opened https://go.example from 203.0.113.9"),
+        ("10.0.0.2", FORWARDED, "is not trusted, so all clicks through it seem to come from 10.0.0.2"),
+        ("10.0.0.1", {"x-forwarded-proto": "https"}, "does not forward addresses"),
+        ("10.0.0.1", {}, "does not forward addresses"),
+    ],
+)
+async def test_the_reverse_proxy_of_the_request_is_checked(peer: str, headers: dict[str, str], shown: str) -> None:
+    assert f"Reverse proxy {shown}" in await show(health_page(public_url="https://go.example"), peer, headers)
+
+
+@pytest.mark.parametrize("peer", ["10.0.0.1", "192.0.2.1"])
+async def test_a_direct_request_has_no_proxy_to_check(peer: str) -> None:
+    page = health_page(public_url="https://go.example")
+    assert "Reverse proxy" not in await show(page, peer, {"host": "127.0.0.1:8080"})
+
+
+async def test_the_doctor_command_has_the_settings_and_names_the_secrets() -> None:
+    text = await show(health_page(DATA_DIR="/my data", SHORTENER_PORT="80", LINKS_URL=None))
+    assert f"DATA_DIR='/my data' SHORTENER_PORT=80 {shlex.quote(sys.executable)} -m urlshortener doctor" in text
+    assert "secret environment variables: LINKS_URL" in text
 
 
 async def test_with_a_warning_the_page_does_not_say_that_everything_works(

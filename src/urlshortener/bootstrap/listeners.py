@@ -1,6 +1,7 @@
 """Opens the ports of a process. Each service has a main port for clients, and an ops port for probes and metrics."""
 
 import functools
+import os
 import socket
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
@@ -17,11 +18,12 @@ from urlshortener.messages import Message
 from urlshortener.server.listener import Listener, listen
 from urlshortener.server.readiness import Readiness
 from urlshortener.server.worker_reports import InheritedSockets
-from urlshortener.settings import Settings
+from urlshortener.settings import Settings, find_variables
 from urlshortener.telemetry import Sampler
 from urlshortener.web.api.analytics import analytics_router
 from urlshortener.web.app import analytics_app, shortener_app
 from urlshortener.web.auth import ApiKeyAuth
+from urlshortener.web.dashboard.health import HealthPage
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.routes import dashboard_routes
 from urlshortener.web.health import ops_app
@@ -91,6 +93,7 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
     if stores.analytics is None or services.analytics is None or services.explainer is None or examine is None:
         return []
     auth, public_url = _auth(stores, settings), _public_url(settings)
+    proxies = TrustedProxies(settings.trusted_proxies)
     return dashboard_routes(
         services.links,
         services.analytics,
@@ -99,7 +102,7 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
         people=stores.people,
         proxy_auth=ProxyAuth(
             stores.people,
-            TrustedProxies(settings.trusted_proxies),
+            proxies,
             header=settings.auth_header,
             groups_header=settings.auth_groups_header,
             group_roles=settings.auth_group_roles,
@@ -110,7 +113,13 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
         brands=stores.brands,
         auth=auth,
         public_url=public_url,
-        examine=functools.partial(examine, stores.analytics),
+        health=HealthPage(
+            functools.partial(examine, stores.analytics),
+            services.explainer.read_waiting,
+            proxies,
+            public_url,
+            {**find_variables(os.environ), "DATA_DIR": str(settings.data_dir.absolute())},
+        ),
         systems={
             "links": _SYSTEMS[settings.links_url.scheme],
             "events": _SYSTEMS[settings.events_url.scheme],

@@ -46,7 +46,7 @@ async def _greet(settings: Settings, is_new: bool, listeners: Sequence[Listener]
         page = await sign_in_link(sessions, settings.public_url or shortener)
         hint = f"The link works once. For another one, run: {new_link}"
     else:  # the output may be a log file, which must not contain a sign-in link
-        page = f"{shortener}/ui"
+        page = f"{settings.public_url or shortener}/ui"
         hint = f"For a link that signs you in, run: {new_link}"
     print(
         f"url-shortener {__version__}\n"

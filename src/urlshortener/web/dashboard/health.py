@@ -3,42 +3,81 @@
 import asyncio
 import shlex
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import Unavailable
-from urlshortener.findings import MISSING_CLICKS, Finding, Level
+from urlshortener.findings import MISSING_CLICKS, Finding, Level, note, ok
+from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.render import render
+from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.trusted_proxies import TrustedProxies
 
 _KEPT_SECONDS = 5.0
 _MAX_COUNT_SECONDS = 1.0
 
 
 class HealthPage:
-    """Runs the checks at most every 5 seconds, however many people look at the page."""
+    """Runs the checks at most every 5 seconds, however many people look at the page.
+
+    `variables` are the environment variables that configure the service. Secrets have the value None.
+    """
 
     def __init__(
-        self, examine: Callable[[], Awaitable[Sequence[Finding]]], read_waiting: Callable[[], Awaitable[int | None]]
+        self,
+        examine: Callable[[], Awaitable[Sequence[Finding]]],
+        read_waiting: Callable[[], Awaitable[int | None]],
+        proxies: TrustedProxies,
+        public_url: PublicUrl,
+        variables: Mapping[str, str | None],
     ) -> None:
         self._examine = examine
         self._read_waiting = read_waiting
+        self._proxies = proxies
+        self._public_url = public_url
+        self._variables = variables
         self._checks: asyncio.Future[Sequence[Finding]] | None = None
         self._started_at = 0.0
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show all findings, problems first."""
         findings, waiting = await asyncio.gather(self._find(), self._count_waiting())
+        findings = [*self._check_proxy(request), *findings]
+        assignments = [f"{name}={shlex.quote(value)}" for name, value in self._variables.items() if value]
         return await render(
             "health.html",
             findings={level.name: [f for f in findings if f.level is level] for level in Level},
             no_clicks_missing=any(f.subject == MISSING_CLICKS and f.level is Level.OK for f in findings),
             waiting=waiting,
             host=request.url.netloc,
-            command=shlex.join([sys.executable, "-m", "urlshortener"]),
+            doctor_command=" ".join([*assignments, shlex.quote(sys.executable), "-m urlshortener doctor"]),
+            secret_names=[name for name, value in self._variables.items() if value is None],
         )
+
+    def _check_proxy(self, request: Request) -> list[Finding]:
+        """Check the reverse proxy that has forwarded this request, if there is one."""
+        scope, subject = request.scope, Message("reverse proxy")
+        has_address = "x-forwarded-for" in request.headers
+        if not (has_address or "x-forwarded-proto" in request.headers or self._public_url.uses_tls(scope)):
+            return []
+        address = self._proxies.client(scope)
+        if not self._proxies.is_from_proxy(scope):
+            description = Message("is not trusted, so all clicks through it seem to come from %(ip)s", ip=address)
+            advice = Message(
+                "If this is your proxy, add `%(ip)s` to `TRUSTED_PROXIES`, and restart the service.", ip=address
+            )
+            return [note(subject, description, advice)]
+        if not has_address:
+            description = Message("does not forward addresses, so all clicks seem to come from %(ip)s", ip=address)
+            advice = Message("Configure it to set the headers `X-Forwarded-For` and `X-Forwarded-Proto`.")
+            return [note(subject, description, advice)]
+        origin = self._public_url.of_page(scope)
+        return [
+            ok(subject, Message("is trusted, and reports that you opened %(url)s from %(ip)s", url=origin, ip=address))
+        ]
 
     async def _count_waiting(self) -> int | None:
         """Return how many clicks are waiting to be counted, or None if this is unknown."""

@@ -1,6 +1,6 @@
 """The routes of all pages."""
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from datetime import datetime
 
 from starlette.requests import Request
@@ -16,7 +16,6 @@ from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.branding.store import BrandStore
-from urlshortener.findings import Finding
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Role
 from urlshortener.server.garbage_collection import collect_soon
@@ -75,7 +74,7 @@ def dashboard_routes(
     brands: BrandStore,
     auth: ApiKeyAuth,
     public_url: PublicUrl,
-    examine: Callable[[], Awaitable[Sequence[Finding]]],
+    health: HealthPage,
     systems: Mapping[str, str],
     now: Callable[[], datetime],
 ) -> list[Route]:
@@ -123,7 +122,7 @@ def dashboard_routes(
         sign_in.protect(BRANDING, branding.show, role=Role.ADMIN),
         sign_in.protect(BRANDING, branding.submit, "POST", Role.ADMIN),
         sign_in.protect(f"{BRANDING}/default", branding.restore_default, "POST", Role.ADMIN),
-        sign_in.protect(HEALTH, HealthPage(examine, explainer.read_waiting).show, role=Role.ADMIN),
+        sign_in.protect(HEALTH, health.show, role=Role.ADMIN),
         sign_in.protect(ACCOUNT, account.show),
         sign_in.protect(ACCOUNT, account.submit, "POST"),
         sign_in.protect(IMPORT, imports.show_form, role=Role.EDITOR),
