@@ -38,7 +38,9 @@ def test_the_examples_have_the_host_and_port_of_the_service(url: str, host: str)
     assert "127.0.0.1:9000" in caddy and "127.0.0.1:9000" in nginx
 
 
-@pytest.mark.parametrize("settings", [{"HOST": "::1"}, {"HOST": "192.0.2.1"}, {"EVENTS_URL": "amqp://broker"}])
+@pytest.mark.parametrize(
+    "settings", [{"HOST": "::1"}, {"HOST": "0.0.0.0"}, {"EVENTS_URL": "amqp://broker"}, {"TRUSTED_PROXIES": "10.0.0.1"}]
+)
 def test_there_are_no_examples_for_other_setups(settings: dict[str, str]) -> None:
     assert proxy_examples(Settings.read(settings)) == {}
 

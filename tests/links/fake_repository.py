@@ -214,7 +214,7 @@ class FakeLinkRepository:
 
     async def find_created(
         self, first_key: str, last_key: str, limit: int | None = None, *, space: str = ""
-    ) -> Sequence[Link]:
+    ) -> Mapping[str, Link]:
         raise NotImplementedError
 
     async def find_by_targets(self, targets: Collection[str]) -> Sequence[Link]:
@@ -223,7 +223,7 @@ class FakeLinkRepository:
     async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
         raise NotImplementedError
 
-    async def is_any_key_used(self, keys: Collection[str], *, space: str = "") -> bool:
+    async def find_used_keys(self, keys: Collection[str], *, space: str = "") -> Collection[str]:
         raise NotImplementedError
 
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:

@@ -557,14 +557,14 @@ async def test_links_are_found_by_their_idempotency_keys(store: SqlLinkRepositor
     await store.add_many([keyed("a-2", "second"), keyed("a-1", "first"), keyed("a-3", "gone"), keyed("b-1", "other")])
     await add(store, draft("none"))
     await store.delete("gone", later())
-    assert [link.code for link in await store.find_created("a-", "a-~")] == ["first", "second"]
-    assert [link.code for link in await store.find_created("a-2", "a-2")] == ["second"]
-    assert await store.find_created("c-", "c-~") == []
-    assert [link.code for link in await store.find_created("a-", "a-~", 1)] == ["first"]
+    assert [link.code for link in (await store.find_created("a-", "a-~")).values()] == ["first", "second"]
+    assert [link.code for link in (await store.find_created("a-2", "a-2")).values()] == ["second"]
+    assert await store.find_created("c-", "c-~") == {}
+    assert [link.code for link in (await store.find_created("a-", "a-~", 1)).values()] == ["first"]
     assert [await store.count_created(prefix, prefix + "~") for prefix in ("a-", "b-", "c-")] == [2, 1, 0]
-    assert await store.is_any_key_used(["a-0", "a-2"]) and await store.is_any_key_used(["a-3"])
-    assert not await store.is_any_key_used(["a-", "a-4"]) and not await store.is_any_key_used([])
-    assert not await store.is_any_key_used(["a-2"], space="team")
+    assert list(await store.find_created("a-", "a-~")) == ["a-1", "a-2"]
+    assert await store.find_used_keys(["a-", "a-2", "a-3", "a-4"]) == {"a-2", "a-3"}
+    assert not await store.find_used_keys([]) and not await store.find_used_keys(["a-2"], space="team")
 
 
 async def test_the_codes_of_matching_links_are_found(store: SqlLinkRepository) -> None:

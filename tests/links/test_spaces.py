@@ -119,7 +119,7 @@ async def test_an_idempotency_key_finds_no_link_of_another_space(links: LinkServ
     assert first.code != other.code
     [in_bulk] = await links.create_many(TEAM, [new], HOSTS)
     assert in_bulk == other
-    assert [link.code for link in await links.find_created(ADMIN, "key")] == [first.code]
+    assert await links.find_created(ADMIN, "key") == {"key": first}
     [error] = await store.add_many([keyed("key", "dog", b"another body", space="team")])
     assert isinstance(error, InvalidRequest)
 

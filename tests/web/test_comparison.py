@@ -73,7 +73,7 @@ async def test_each_link_has_its_own_daily_clicks_without_bots(browser: httpx.As
     assert data_table(page) == {"Day": ["/cat", "/dog"], "Tue, Nov 10": ["2", "0"], "Mon, Nov 23": ["1", "4"]}
     assert "/dog4 57% /cat3 43%" in text_of(page)
     assert figures(page) == {"Clicks by people": "7", "/cat": "3", "/dog": "4"}
-    assert "still incomplete" in page.text
+    assert "still being counted" in page.text
 
 
 @pytest.mark.parametrize(
@@ -221,7 +221,7 @@ async def test_a_day_whose_hours_were_deleted_still_has_its_clicks(browser: http
 async def test_chosen_dates_keep_the_links(browser: httpx.AsyncClient) -> None:
     page = await browser.get(f"{CAT_AND_DOG}&from=2026-11-09&to=2026-11-11")
     assert data_table(page) == {"Day": ["/cat", "/dog"], "Tue, Nov 10": ["2", "0"]}
-    assert "still incomplete" not in page.text
+    assert "still being counted" not in page.text
     form = page.text.partition('<form class="dates"')[2].partition("</form>")[0]
     assert re.findall('name="code" value="(\\w+)"', form) == ["cat", "dog"]
 

@@ -4,7 +4,7 @@ import base64
 import html
 import re
 import zlib
-from collections.abc import Sequence
+from collections.abc import Mapping
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -16,7 +16,9 @@ from tests.web.imports import Fields, TableForm, check, create, send
 from tests.web.pages import found, shorten, text_of
 from urlshortener.errors import StoreUnavailable, TooManyRequests
 from urlshortener.links.link import Link
+from urlshortener.links.own_hosts import own_hosts
 from urlshortener.links.service import LinkService
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
 from urlshortener.web.limits import RequestLimits
 
@@ -421,7 +423,7 @@ async def test_the_result_of_a_long_table_loads_only_the_links_that_it_shows(
     monkeypatch.setattr("urlshortener.web.dashboard.imports.PART_ROWS", 120)
     find_created, loaded = LinkService.find_created, []
 
-    async def find_and_count(*arguments: Any) -> Sequence[Link]:
+    async def find_and_count(*arguments: Any) -> Mapping[str, Link]:
         links = await find_created(*arguments)
         loaded.append(len(links))
         return links
@@ -576,3 +578,43 @@ async def test_the_new_short_links_can_be_copied_with_or_without_their_titles(br
         ("http://s.example/ant\nhttp://s.example/bee", "Copy all short links"),
         ("\thttp://s.example/ant\r\n&#39;=1+1\thttp://s.example/bee", "Copy titles and short links"),
     ]
+
+
+async def test_copied_links_line_up_with_the_table_if_rows_are_given_up(browser: httpx.AsyncClient) -> None:
+    rows = ["url,code,title", "no url,,", "example.com/a,ant,A", "no url,,", "", "example.com/b,bee,B"]
+    page = await check(browser, "\n".join(rows))
+    assert "Finish without" not in page.text
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    assert "Create only the links without errors Finish without these rows" in text_of(rest)
+    result = await browser.get((await send(browser, TableForm(rest.text).fields, finish="yes")).headers["Location"])
+    assert re.findall(r'data-copy="([^"]*)" hidden>Copy [^<]+', result.text) == [
+        "http://s.example/ant\n\n\nhttp://s.example/bee",
+        "A\thttp://s.example/ant\r\n\t\r\n\t\r\nB\thttp://s.example/bee",
+    ]
+    assert "starting at row 3. 2 rows have no new link" in text_of(result) and "B (row 6)" in text_of(result)
+
+
+@pytest.mark.parametrize("suffixes", [("0000000000", "0000000001"), ("000002", "900000")])
+async def test_links_are_not_offered_for_copying_if_their_rows_are_unknown_or_far_apart(
+    browser: httpx.AsyncClient, links: Links, suffixes: tuple[str, str]
+) -> None:
+    for suffix in suffixes:
+        new = NewLink("https://example.com/", idempotency_key=f"page-{'0' * 16}-{suffix}")
+        await links.service.create(ADMIN, new, own_hosts(()))
+    text = text_of(await browser.get(f"/ui/import/{'0' * 16}"))
+    assert "2 links created" in text and "Copy all" not in text and "line up" not in text
+
+
+async def test_a_changed_row_is_reported_if_its_link_was_already_created(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url\nno address\nno host\nexample.com/c")
+    await send(browser, corrected(page, "no address", "example.com/a"), valid="yes")
+    rest = await send(browser, corrected(page, "no address", "example.com/b"), valid="yes")
+    assert ("url", "example.com/b") in TableForm(rest.text).fields
+    assert "A link was already created from this row." in text_of(rest)
+
+
+async def test_repeating_a_request_does_not_create_rows_with_errors(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nexample.com/a,same\nexample.com/b,same\nexample.com/c,cat")
+    for _ in range(2):
+        await send(browser, TableForm(page.text).fields, valid="yes")
+    assert codes_in(await browser.get("/ui")) == ["cat"]

@@ -35,17 +35,27 @@ _SETTINGS = """\
 PUBLIC_URL=https://%(host)s
 TRUSTED_PROXIES=127.0.0.1/32"""
 
+_SNIPPETS: Mapping[str, str] = {
+    Message(
+        "With Caddy, add this to `/etc/caddy/Caddyfile`, and reload Caddy. It obtains the certificate automatically."
+    ): _CADDY,
+    Message(
+        "With nginx, add this to the `server` block that has your certificate, and reload nginx. "
+        "Remove any other `location /` from that block."
+    ): _NGINX,
+    Message("With either proxy, set these environment variables, and restart this service."): _SETTINGS,
+}
+
 
 def proxy_examples(settings: Settings) -> Mapping[str, str]:
-    """Return texts to copy, by their label. There are none unless one process serves everything on 127.0.0.1."""
-    if settings.events_url.scheme != "in-process" or settings.host not in ("127.0.0.1", "localhost", "0.0.0.0"):  # noqa: S104
+    """Return configuration snippets by their label, for a single process that listens on 127.0.0.1.
+
+    There are none for other setups, such as a container, or if a proxy is already trusted.
+    """
+    if settings.events_url.scheme != "in-process" or settings.host != "127.0.0.1" or settings.trusted_proxies:
         return {}
     values = {"host": _public_host(settings.public_url), "port": settings.shortener_port}
-    return {
-        Message("With Caddy, add this to `/etc/caddy/Caddyfile`. Caddy also gets the certificate."): _CADDY % values,
-        Message("With nginx, add this to the `server` block that has your certificate."): _NGINX % values,
-        Message("In both cases, restart this service with these environment variables."): _SETTINGS % values,
-    }
+    return {label: snippet % values for label, snippet in _SNIPPETS.items()}
 
 
 def _public_host(url: str) -> str:

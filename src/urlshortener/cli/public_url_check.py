@@ -75,7 +75,7 @@ def _check_address(subject: str, settings: Settings) -> list[Finding]:
         return [note(subject, Message("short links work only on this machine"), advice)]
     if urlsplit(settings.public_url).scheme == "http":
         description = Message("does not use HTTPS, so passwords and API keys are sent unencrypted")
-        advice = Message("%(proxy)s Then change `PUBLIC_URL` to begin with `https://`.", proxy=_proxy_advice(settings))
+        advice = Message("%(proxy)s Then set `PUBLIC_URL` to the `https://` address.", proxy=_proxy_advice(settings))
         return [Finding(subject, Level.NOTE, description, advice, proxy_examples(settings))]
     return []
 
@@ -145,7 +145,7 @@ def _explain_failure(subject: str, problem: Exception, *, in_cluster: bool) -> F
             return error(subject, description, advice)
         case ssl.SSLCertVerificationError():
             advice = Message(
-                "Get a new one from a trusted authority, such as Let’s Encrypt. "
+                "Get a new certificate from a trusted authority, such as Let’s Encrypt. "
                 "If that fails, the log of the proxy or of certbot has the reason."
             )
             description = Message("its certificate is not valid: %(reason)s", reason=problem.verify_message)

@@ -172,10 +172,10 @@ class LinkRepository(Protocol):
 
     async def find_created(
         self, first_key: str, last_key: str, limit: int | None = None, *, space: str = ""
-    ) -> Sequence[Link]:
-        """Return the links that were created with an idempotency key from `first_key` to `last_key`, sorted by key.
+    ) -> Mapping[str, Link]:
+        """Return the links that were created with an idempotency key from `first_key` to `last_key`, by their key.
 
-        Deleted links, and those whose key has been deleted, are left out.
+        The keys are sorted. Deleted links, and those whose key has been deleted, are left out.
         """
         ...
 
@@ -183,8 +183,8 @@ class LinkRepository(Protocol):
         """Count the links that `find_created` would return without a limit."""
         ...
 
-    async def is_any_key_used(self, keys: Collection[str], *, space: str = "") -> bool:
-        """Return whether one of these idempotency keys is stored, even if its link is deleted."""
+    async def find_used_keys(self, keys: Collection[str], *, space: str = "") -> Collection[str]:
+        """Return those idempotency keys that are stored, even if their link is deleted."""
         ...
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:

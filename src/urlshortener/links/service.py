@@ -147,7 +147,7 @@ class LinkService:
         return [_conflict(each, taken, counts) if isinstance(each, Draft) else each for each in drafts]
 
     async def free_codes(self, principal: Principal, codes: Sequence[str]) -> Sequence[str]:
-        """Return the codes that no link in any space has or had, in the same order. Case is ignored."""
+        """Return the codes that have never been used in any space, in the same order. Case is ignored."""
         principal.require(Role.EDITOR)
         taken = await self._repository.find_many(codes)
         return [code for code in codes if code not in taken]
@@ -169,10 +169,10 @@ class LinkService:
         }
         return {url: found[target] for url, target in targets.items() if target in found}
 
-    async def find_created(self, principal: Principal, key_prefix: str, limit: int | None = None) -> Sequence[Link]:
+    async def find_created(self, principal: Principal, key_prefix: str, limit: int | None = None) -> Mapping[str, Link]:
         """Return the links that were created in the last 30 days with idempotency keys that begin with this text.
 
-        They are sorted by key. Deleted links are left out.
+        The result maps each key to its link, and is sorted by key. Deleted links are left out.
         """
         principal.require(Role.EDITOR)
         return await self._repository.find_created(
@@ -184,10 +184,10 @@ class LinkService:
         principal.require(Role.EDITOR)
         return await self._repository.count_created(key_prefix, key_prefix + _LAST_CHARACTER, space=principal.space)
 
-    async def is_any_key_used(self, principal: Principal, keys: Collection[str]) -> bool:
-        """Return whether a link was created with one of these idempotency keys, even if it was deleted since."""
+    async def find_used_keys(self, principal: Principal, keys: Collection[str]) -> Collection[str]:
+        """Return those idempotency keys that have created a link, even if it is now deleted."""
         principal.require(Role.EDITOR)
-        return await self._repository.is_any_key_used(keys, space=principal.space)
+        return await self._repository.find_used_keys(keys, space=principal.space)
 
     async def update(
         self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts, *, version: int | None = None

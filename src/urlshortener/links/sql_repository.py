@@ -430,12 +430,13 @@ class SqlLinkRepository:
 
     async def find_created(
         self, first_key: str, last_key: str, limit: int | None = None, *, space: str = ""
-    ) -> Sequence[Link]:
+    ) -> Mapping[str, Link]:
         keys = idempotency_keys.c
         joined = links.join(idempotency_keys, keys.link_id == links.c.id)
-        created = select(*_COLUMNS).select_from(joined).where(_has_key(first_key, last_key, space), IS_NOT_DELETED)
+        is_selected = _has_key(first_key, last_key, space), IS_NOT_DELETED
+        created = select(keys.key, *_COLUMNS).select_from(joined).where(*is_selected)
         rows = await self._database.read(partial(fetch_all, statement=created.order_by(keys.key).limit(limit)))
-        return _safe(map(_link, rows))
+        return {key: link for key, *values in rows for link in _safe([_link(values)])}
 
     async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
         # Subtracting the deleted links is much faster than looking up the link of each key.
@@ -445,10 +446,10 @@ class SqlLinkRepository:
         ((count,),) = await self._database.read_slowly(partial(fetch_all, statement=statement))
         return int(count)
 
-    async def is_any_key_used(self, keys: Collection[str], *, space: str = "") -> bool:
+    async def find_used_keys(self, keys: Collection[str], *, space: str = "") -> Collection[str]:
         stored = idempotency_keys.c
-        statement = select(stored.key).where(stored.owner == space, self._database.any_of(stored.key, keys)).limit(1)
-        return bool(await self._database.read(partial(fetch_all, statement=statement)))
+        statement = select(stored.key).where(stored.owner == space, self._database.any_of(stored.key, keys))
+        return {row[0] for row in await self._database.read(partial(fetch_all, statement=statement))}
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:
         return await read_counts(self._database, limit, space)

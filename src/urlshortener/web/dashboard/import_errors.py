@@ -26,14 +26,14 @@ from urlshortener.web.dashboard.link_form import (
 from urlshortener.web.dashboard.utm_parameters import add_parameters
 
 _MAX_SUGGESTIONS = 100
-_MAX_ALTERNATIVES = 5  # for each row
+_MAX_ALTERNATIVES_PER_ROW = 5
 
 
 @dataclass(frozen=True, slots=True)
 class RowErrors:
     """What the preview shows beside the cells with errors, keyed by the position of the row."""
 
-    messages: Mapping[int, Mapping[str, str]] = field(default_factory=dict)  # then by column
+    messages: Mapping[int, Mapping[str, str]] = field(default_factory=dict)  # each row by column
     suggested_codes: Mapping[int, str] = field(default_factory=dict)
 
 
@@ -65,8 +65,11 @@ async def describe_errors(
 async def _find_candidates(
     links: LinkService, principal: Principal, wanted: Mapping[int, str], existing: Collection[int]
 ) -> Mapping[int, Sequence[str]]:
-    """Return the codes that each row can use. A row whose link exists gets its code, so that the row is skipped."""
-    options = {position: [code, *numbered_codes(code)[:_MAX_ALTERNATIVES]] for position, code in wanted.items()}
+    """Return the codes that each row can use.
+
+    If the link of a row already exists, this is the code of that link, so that the import skips the row.
+    """
+    options = {position: [code, *numbered_codes(code)[:_MAX_ALTERNATIVES_PER_ROW]] for position, code in wanted.items()}
     free = set(await links.free_codes(principal, [code for codes in options.values() for code in codes]))
     return {
         position: [wanted[position]] if position in existing else [code for code in codes if code in free]

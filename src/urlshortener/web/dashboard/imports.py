@@ -57,6 +57,7 @@ _MAX_TABLE_BYTES = 4 * 1024 * 1024
 _MAX_BYTES = _MAX_TABLE_BYTES + 768 * 1024  # the form that the page sends back is larger than the table
 _TOO_LARGE = Message("The table is larger than 4 MiB. %(advice)s", advice=ADVICE)
 _SHOWN_ROWS = 100
+_MAX_COPIED_ROWS = 5_000  # including empty ones
 _RETRY_SECONDS = 5
 _ID = re.compile("([0-9a-f]{16})(?:-([0-9]{1,6})-([0-9]{1,6})(?:-([0-9]{1,6}))?)?")
 
@@ -92,9 +93,15 @@ class _Import:
         """The prefix of the idempotency keys of all rows."""
         return f"page-{self.id}-"
 
-    def keys(self, table: LinkTable) -> list[str]:
+    def idempotency_keys(self, table: LinkTable) -> list[str]:
         """Return the idempotency key of each row. Keys sort like the rows of the original table."""
         return [f"{self.key_prefix}{number:06}" for number in table.numbers]
+
+    def by_row(self, links: Mapping[str, Link]) -> dict[int, Link]:
+        """Replace idempotency keys with row numbers. The result is empty for the longer keys of earlier versions."""
+        numbers = [key.removeprefix(self.key_prefix) for key in links]
+        is_valid = all(re.fullmatch("[0-9]{6}", number) for number in numbers)
+        return dict(zip(map(int, numbers), links.values(), strict=True)) if is_valid else {}
 
 
 class ImportPages:
@@ -128,6 +135,8 @@ class ImportPages:
                 raise BodyTooLarge(_TOO_LARGE) from None
             return await _form(error=_TOO_LARGE)
         texts = {name: content for name, content in fields if name not in COLUMNS}
+        if "id" in texts and "finish" in texts:
+            return redirect(f"{IMPORT}/{_Import.parse(_decode(texts['id']))}")
         if "id" in texts:
             return await self._submit_checked(request, principal, fields, texts)
         content = texts.get("file") or texts.get("table", b"")
@@ -212,20 +221,24 @@ class ImportPages:
             clicks = ExportedClicks(self._links, self._analytics)
             return await csv_file(clicks.read, principal, await self._all_created(principal, state, total), origin)
         if "qr" in request.query_params:
-            links = await self._links.find_created(principal, state.key_prefix, links_to_load(request))
+            found = await self._links.find_created(principal, state.key_prefix, links_to_load(request))
             now = self._analytics.calendar.now()
             return await show_qr_codes(
-                request, links, origin, request.url.path, total=min(total, MAX_QR_CODES), now=now
+                request, list(found.values()), origin, request.url.path, total=min(total, MAX_QR_CODES), now=now
             )
         can_copy_all = total <= PART_ROWS
-        links = await self._links.find_created(principal, state.key_prefix, total if can_copy_all else _SHOWN_ROWS)
+        found = await self._links.find_created(principal, state.key_prefix, total if can_copy_all else _SHOWN_ROWS)
+        by_row = state.by_row(found)
+        column = _with_gaps(by_row) if can_copy_all else []
         return await render(
             "imported.html",
-            links=links,
-            titles_and_urls=_titles_and_urls(links, origin) if total <= _SHOWN_ROWS else "",
+            links=list(found.values()),
+            row_numbers=list(by_row),
+            urls="\n".join(f"{origin}/{link.code}" if link else "" for link in column),
+            titles_and_urls=_titles_and_urls(column, origin) if total <= _SHOWN_ROWS else "",
+            gaps=column.count(None),
             total=total,
             skipped=state.skipped,
-            can_copy_all=can_copy_all,
             origin=origin,
             address=request.url.path,
             shown=_SHOWN_ROWS,
@@ -236,7 +249,7 @@ class ImportPages:
         """Load the links of a table with one query for each thousand rows, so that no query is slow."""
         links: list[Link] = []
         for thousands in range(1_000):  # row numbers in keys have six digits
-            links += await self._links.find_created(principal, f"{state.key_prefix}{thousands:03}")
+            links += (await self._links.find_created(principal, f"{state.key_prefix}{thousands:03}")).values()
             if len(links) >= total:
                 break
         return links
@@ -276,8 +289,7 @@ class ImportPages:
         invalid = _errors_to_correct(errors)
         if invalid and not only_valid:
             return await self._preview(request, principal, table, state, errors)
-        failed = [*range(len(pending), len(table.rows))]
-        failed += sorted(position for position, error in invalid.items() if not isinstance(error, KeyReused | Gone))
+        failed = [*range(len(pending), len(table.rows)), *sorted(invalid)]
         done, skipped = state.done + len(part), state.skipped + len(errors) - len(invalid)
         if any(any(table.rows[position]) for position in later):
             rest = await asyncio.to_thread(table.only, [*later, *failed])
@@ -288,7 +300,15 @@ class ImportPages:
         # Keep the id, so that the result also lists the links that were created so far.
         has_links = await self._links.find_created(principal, state.key_prefix, 1)
         state = _Import(state.id, done, skipped=skipped) if has_links else _Import(skipped=skipped)
-        return await self._preview(request, principal, rest, state, await self._check(request, principal, rest))
+        # A check ignores idempotency keys, so it does not find these errors again.
+        errors = {
+            new: invalid[old]
+            for new, old in enumerate(failed[:PART_ROWS])
+            if isinstance(invalid.get(old), KeyReused | Gone)
+        }
+        return await self._preview(
+            request, principal, rest, state, await self._check(request, principal, rest) | errors
+        )
 
     async def _create_part(
         self, request: Request, principal: Principal, table: LinkTable, state: _Import, *, only_valid: bool
@@ -297,9 +317,11 @@ class ImportPages:
 
         If a row has an error other than LinkExists, nothing is created, unless `only_valid` is set.
         """
-        keys = state.keys(table)
-        is_repeated = await self._links.is_any_key_used(principal, keys)
-        errors = {} if is_repeated else await self._check(request, principal, table)
+        keys = state.idempotency_keys(table)
+        errors = await self._check(request, principal, table)
+        # If a row is submitted again, its code is taken by its own link.
+        used = await self._links.find_used_keys(principal, keys)
+        errors = {position: error for position, error in errors.items() if keys[position] not in used}
         if _errors_to_correct(errors) and not only_valid:
             return errors
         refused = await self._create_rows(request, principal, table, keys, errors)
@@ -321,14 +343,14 @@ class ImportPages:
         return errors | {position: taken_code_error(links[code]) for position, code in taken.items() if code in links}
 
     async def _create_rows(
-        self, request: Request, principal: Principal, table: LinkTable, keys: Sequence[str], known: Container[int]
+        self, request: Request, principal: Principal, table: LinkTable, keys: Sequence[str], excluded: Container[int]
     ) -> dict[int, InvalidRequest]:
-        """Create the links of all rows without a known error. Return the errors of the others, by their position."""
+        """Create the links of all rows that are not at an excluded position. Return the errors by their position."""
         rows, errors = await _read_rows(request, table)
         new = {
             position: dataclasses.replace(row, idempotency_key=keys[position])
             for position, row in rows.items()
-            if position not in known
+            if position not in excluded
         }
         request.app.state.limits.count_new_links(request.scope, principal, len(new))
         created = await self._links.create_many(
@@ -356,9 +378,18 @@ def _existing_codes(errors: Mapping[int, InvalidRequest]) -> dict[int, str]:
     return {position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)}
 
 
-def _titles_and_urls(links: Sequence[Link], origin: str) -> str:
+def _with_gaps(links: Mapping[int, Link]) -> Sequence[Link | None]:
+    """Return the link of each row from the first link to the last, or None if the row has none.
+
+    The result is empty if there are too many rows to copy.
+    """
+    numbers = range(min(links), max(links) + 1) if links else ()
+    return [links.get(number) for number in numbers] if len(numbers) <= _MAX_COPIED_ROWS else []
+
+
+def _titles_and_urls(links: Sequence[Link | None], origin: str) -> str:
     """Return two columns to paste into a spreadsheet, or an empty string if no link has a title."""
-    rows = [(escape_formula(link.title or ""), f"{origin}/{link.code}") for link in links]
+    rows = [(escape_formula(link.title or ""), f"{origin}/{link.code}") if link else ("", "") for link in links]
     return format_rows(rows, "\t").rstrip() if any(title for title, _ in rows) else ""
 
 
