@@ -155,6 +155,22 @@ def test_an_edit_of_an_import_removes_the_numbers_of_valid_and_invalid_rows(chro
         expect(page.locator("#error-count")).to_have_text("Your changes have not been checked yet.")
 
 
+def test_an_import_is_finished_without_a_row_and_its_links_line_up(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Create many links").click()
+        page.get_by_label("Copy the cells").fill("url,code\nno address,line-a\nnor this,line-b\nexample.com/c,line-c")
+        page.get_by_role("button", name="Preview the import").click()
+        page.get_by_role("button", name="Create only the 1 link without errors").click()
+        expect(page.get_by_role("heading", name="Remaining links")).to_be_visible()
+        page.get_by_label("Target URL, row 2").fill("example.com/a")
+        page.get_by_role("button", name="Skip rows with errors and finish").click()
+        expect(page.get_by_text("paste them into row 2")).to_be_visible()
+        check_accessibility(page)
+        copied = page.get_by_role("button", name="Copy all short links").get_attribute("data-copy") or ""
+        assert [line.rpartition("/")[2] for line in copied.split("\n")] == ["line-a", "", "line-c"]
+
+
 def test_a_button_in_an_import_enters_the_suggested_code(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)

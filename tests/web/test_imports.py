@@ -583,15 +583,15 @@ async def test_the_new_short_links_can_be_copied_with_or_without_their_titles(br
 async def test_copied_links_line_up_with_the_table_if_rows_are_given_up(browser: httpx.AsyncClient) -> None:
     rows = ["url,code,title", "no url,,", "example.com/a,ant,A", "no url,,", "", "example.com/b,bee,B"]
     page = await check(browser, "\n".join(rows))
-    assert "Finish without" not in page.text
+    assert 'name="finish"' not in page.text
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
-    assert "Create only the links without errors Finish without these rows" in text_of(rest)
+    assert "Skip rows with errors and finish" in text_of(rest) and "Back to the text" not in rest.text
     result = await browser.get((await send(browser, TableForm(rest.text).fields, finish="yes")).headers["Location"])
     assert re.findall(r'data-copy="([^"]*)" hidden>Copy [^<]+', result.text) == [
         "http://s.example/ant\n\n\nhttp://s.example/bee",
         "A\thttp://s.example/ant\r\n\t\r\n\t\r\nB\thttp://s.example/bee",
     ]
-    assert "starting at row 3. 2 rows have no new link" in text_of(result) and "B (row 6)" in text_of(result)
+    assert "into row 3. Rows without a new link" in text_of(result) and "B (row 6)" in text_of(result)
 
 
 @pytest.mark.parametrize("suffixes", [("0000000000", "0000000001"), ("000002", "900000")])
@@ -600,7 +600,7 @@ async def test_links_are_not_offered_for_copying_if_their_rows_are_unknown_or_fa
 ) -> None:
     for suffix in suffixes:
         new = NewLink("https://example.com/", idempotency_key=f"page-{'0' * 16}-{suffix}")
-        await links.service.create(ADMIN, new, own_hosts(()))
+        await links.service.create(ADMIN, new, own_hosts((), ()))
     text = text_of(await browser.get(f"/ui/import/{'0' * 16}"))
     assert "2 links created" in text and "Copy all" not in text and "line up" not in text
 
@@ -618,3 +618,25 @@ async def test_repeating_a_request_does_not_create_rows_with_errors(browser: htt
     for _ in range(2):
         await send(browser, TableForm(page.text).fields, valid="yes")
     assert codes_in(await browser.get("/ui")) == ["cat"]
+
+
+async def test_finishing_creates_the_corrected_rows(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nno address,ant\nno host,bee\nexample.com/c,cat")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    result = await send(browser, corrected(rest, "no address", "example.com/a"), finish="yes")
+    assert codes_in(await browser.get(result.headers["Location"])) == ["ant", "cat"]
+
+
+async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nno address,\nexample.com/c,cat")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    result = await send(browser, corrected(rest, "no address", ""))
+    assert codes_in(await browser.get(result.headers["Location"])) == ["cat"]
+
+
+async def test_rows_keep_their_numbers_when_they_are_edited_as_text(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "Our links\nurl,title\nexample.com/a,A\n\nno URL,B\n")
+    form = await send(browser, TableForm(page.text).fields, back="yes")
+    [text] = re.findall("<textarea[^>]*>(.*?)</textarea>", form.text, re.S)
+    page = await check(browser, html.unescape(text).removeprefix("\n"))
+    assert ("numbers", "3 5") in TableForm(page.text).fields

@@ -184,7 +184,7 @@ class LinkRepository(Protocol):
         ...
 
     async def find_used_keys(self, keys: Collection[str], *, space: str = "") -> Collection[str]:
-        """Return those idempotency keys that are stored, even if their link is deleted."""
+        """Return the subset of these idempotency keys that are stored, even if their link is deleted."""
         ...
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:

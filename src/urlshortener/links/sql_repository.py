@@ -433,8 +433,8 @@ class SqlLinkRepository:
     ) -> Mapping[str, Link]:
         keys = idempotency_keys.c
         joined = links.join(idempotency_keys, keys.link_id == links.c.id)
-        is_selected = _has_key(first_key, last_key, space), IS_NOT_DELETED
-        created = select(keys.key, *_COLUMNS).select_from(joined).where(*is_selected)
+        conditions = _has_key(first_key, last_key, space), IS_NOT_DELETED
+        created = select(keys.key, *_COLUMNS).select_from(joined).where(*conditions)
         rows = await self._database.read(partial(fetch_all, statement=created.order_by(keys.key).limit(limit)))
         return {key: link for key, *values in rows for link in _safe([_link(values)])}
 

@@ -78,6 +78,11 @@ def header(scope: Scope, name: bytes) -> str:
     return b",".join(value for key, value in scope["headers"] if key == name).decode("latin-1")
 
 
+def has_forwarded_address(scope: Scope) -> bool:
+    """Return whether X-Forwarded-For ends with a valid IP address."""
+    return _parsed(_last(header(scope, b"x-forwarded-for"))) is not None
+
+
 def first_header(scope: Scope, name: bytes) -> str | None:
     """Return the first value of a header, decoded as Latin-1, or None."""
     for key, value in scope["headers"]:

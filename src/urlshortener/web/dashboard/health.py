@@ -14,7 +14,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.render import render
 from urlshortener.web.public_url import PublicUrl
-from urlshortener.web.trusted_proxies import TrustedProxies
+from urlshortener.web.trusted_proxies import TrustedProxies, has_forwarded_address
 
 _KEPT_SECONDS = 5.0
 _MAX_COUNT_SECONDS = 1.0
@@ -60,19 +60,19 @@ class HealthPage:
     def _check_proxy(self, request: Request) -> list[Finding]:
         """Check the reverse proxy that has forwarded this request, if there is one."""
         scope, subject = request.scope, Message("reverse proxy")
-        has_address = "x-forwarded-for" in request.headers
-        if not (has_address or "x-forwarded-proto" in request.headers or self._public_url.uses_tls(scope)):
+        has_proxy_headers = "x-forwarded-for" in request.headers or "x-forwarded-proto" in request.headers
+        if not (has_proxy_headers or self._public_url.uses_tls(scope)):
             return []
         address = self._proxies.client(scope)
         if not self._proxies.is_from_proxy(scope):
-            description = Message("is not trusted, so all clicks through it seem to come from %(ip)s", ip=address)
+            description = Message("is not trusted, so all clicks through it appear to come from %(ip)s", ip=address)
             advice = Message(
                 "If this is your proxy, add `%(ip)s` to `TRUSTED_PROXIES`, and restart the service.", ip=address
             )
             return [note(subject, description, advice)]
-        if not has_address:
-            description = Message("does not forward addresses, so all clicks seem to come from %(ip)s", ip=address)
-            advice = Message("Configure it to set the headers `X-Forwarded-For` and `X-Forwarded-Proto`.")
+        if not has_forwarded_address(scope):
+            description = Message("does not forward IP addresses, so all clicks appear to come from %(ip)s", ip=address)
+            advice = Message("Configure it to send the visitor’s IP address in `X-Forwarded-For`, without a port.")
             return [note(subject, description, advice)]
         origin = self._public_url.of_page(scope)
         return [

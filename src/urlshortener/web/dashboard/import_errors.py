@@ -33,7 +33,7 @@ _MAX_ALTERNATIVES_PER_ROW = 5
 class RowErrors:
     """What the preview shows beside the cells with errors, keyed by the position of the row."""
 
-    messages: Mapping[int, Mapping[str, str]] = field(default_factory=dict)  # each row by column
+    messages: Mapping[int, Mapping[str, str]] = field(default_factory=dict)  # position -> column -> message
     suggested_codes: Mapping[int, str] = field(default_factory=dict)
 
 

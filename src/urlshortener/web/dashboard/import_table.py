@@ -114,8 +114,6 @@ class LinkTable:
         lengths = {*map(len, cells.values()), *(len(column) - 1 for column in unknown)}
         if "url" not in cells or len(lengths) > 1 or len(cells["url"]) > MAX_ROWS:
             raise InvalidBody(Message("The form is not complete."))
-        if not any(itertools.chain(*cells.values())):
-            raise InvalidBody(Message("The table is empty."))
         unused = []
         for place, column in enumerate(unknown):
             choice = "".join(form[f"column-{place}"])
@@ -133,9 +131,14 @@ class LinkTable:
 
     @property
     def text(self) -> str:
-        """The table in the format of cells copied from a spreadsheet."""
-        rows = enumerate([self.columns, *self.rows])
-        return format_rows(([*row, *(column[place] for column in self.unused)] for place, row in rows), "\t")
+        """The table in the format of cells copied from a spreadsheet. Empty lines keep the numbers of the rows."""
+        all_rows = enumerate([self.columns, *self.rows])
+        header, *rows = ([*row, *(column[place] for column in self.unused)] for place, row in all_rows)
+        lines = [header]
+        for number, row in zip(self.numbers, rows, strict=True):
+            lines += [[]] * (min(number, MAX_ROWS) - len(lines) - 1)
+            lines.append(row)
+        return format_rows(lines, "\t")
 
     @property
     def unused_fields(self) -> Sequence[tuple[str, str]]:

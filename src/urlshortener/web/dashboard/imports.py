@@ -14,6 +14,7 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import (
     CodeTaken,
     Gone,
+    InvalidBody,
     InvalidRequest,
     KeyReused,
     LinkExists,
@@ -94,7 +95,7 @@ class _Import:
         return f"page-{self.id}-"
 
     def idempotency_keys(self, table: LinkTable) -> list[str]:
-        """Return the idempotency key of each row. Keys sort like the rows of the original table."""
+        """Return the idempotency key of each row. The keys sort in row order."""
         return [f"{self.key_prefix}{number:06}" for number in table.numbers]
 
     def by_row(self, links: Mapping[str, Link]) -> dict[int, Link]:
@@ -135,8 +136,6 @@ class ImportPages:
                 raise BodyTooLarge(_TOO_LARGE) from None
             return await _form(error=_TOO_LARGE)
         texts = {name: content for name, content in fields if name not in COLUMNS}
-        if "id" in texts and "finish" in texts:
-            return redirect(f"{IMPORT}/{_Import.parse(_decode(texts['id']))}")
         if "id" in texts:
             return await self._submit_checked(request, principal, fields, texts)
         content = texts.get("file") or texts.get("table", b"")
@@ -236,7 +235,7 @@ class ImportPages:
             row_numbers=list(by_row),
             urls="\n".join(f"{origin}/{link.code}" if link else "" for link in column),
             titles_and_urls=_titles_and_urls(column, origin) if total <= _SHOWN_ROWS else "",
-            gaps=column.count(None),
+            has_gaps=None in column,
             total=total,
             skipped=state.skipped,
             origin=origin,
@@ -260,9 +259,11 @@ class ImportPages:
         """Create the links of a table that was checked, check it again, update titles, or return to its text."""
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
         state = _Import.parse(_decode(texts["id"]))
+        if not state.done and not any(map(any, table.rows)):
+            raise InvalidBody(Message("The table is empty."))
         if "back" in texts:
             return await _form(await asyncio.to_thread(lambda: table.text))
-        only_valid = "valid" in texts
+        only_valid = "valid" in texts or "finish" in texts
         try:
             if "titles" in texts:
                 return await self._update_titles(request, principal, table, state, _words(texts["titles"]))
@@ -271,7 +272,9 @@ class ImportPages:
             if "check" in texts or "remove" in texts:
                 errors = await self._check(request, principal, table)
                 return await self._preview(request, principal, table, state, errors)
-            return await self._submit_part(request, principal, table, state, only_valid=only_valid)
+            return await self._submit_part(
+                request, principal, table, state, only_valid=only_valid, skip_errors="finish" in texts
+            )
         except Unavailable as error:
             if "continue" in texts:
                 return await _progress_page(table, state, error, only_valid=only_valid)
@@ -280,9 +283,19 @@ class ImportPages:
             return await _table_page(table, state, problem=error.message)
 
     async def _submit_part(
-        self, request: Request, principal: Principal, table: LinkTable, state: _Import, *, only_valid: bool
+        self,
+        request: Request,
+        principal: Principal,
+        table: LinkTable,
+        state: _Import,
+        *,
+        only_valid: bool,
+        skip_errors: bool,
     ) -> Response:
-        """Create the links of the next part. Then show its errors, the progress or the result."""
+        """Create the links of the next part. Then show its errors, the progress or the result.
+
+        With `only_valid`, rows with errors are shown at the end, unless `skip_errors` is set too.
+        """
         pending = state.pending_rows(table)
         part, later = pending[:PART_ROWS], pending[PART_ROWS:]
         errors = await self._create_part(request, principal, table.only(part), state, only_valid=only_valid)
@@ -294,17 +307,17 @@ class ImportPages:
         if any(any(table.rows[position]) for position in later):
             rest = await asyncio.to_thread(table.only, [*later, *failed])
             return await _progress_page(rest, _Import(state.id, done, len(failed), skipped), only_valid=only_valid)
-        if not failed:
+        if skip_errors or not failed:
             return redirect(f"{IMPORT}/{dataclasses.replace(state, skipped=skipped)}")
         rest = await asyncio.to_thread(table.only, failed)
         # Keep the id, so that the result also lists the links that were created so far.
         has_links = await self._links.find_created(principal, state.key_prefix, 1)
         state = _Import(state.id, done, skipped=skipped) if has_links else _Import(skipped=skipped)
-        # A check ignores idempotency keys, so it does not find these errors again.
+        # `_check` ignores idempotency keys, so carry these errors over.
         errors = {
-            new: invalid[old]
-            for new, old in enumerate(failed[:PART_ROWS])
-            if isinstance(invalid.get(old), KeyReused | Gone)
+            position: invalid[old_position]
+            for position, old_position in enumerate(failed[:PART_ROWS])
+            if isinstance(invalid.get(old_position), KeyReused | Gone)
         }
         return await self._preview(
             request, principal, rest, state, await self._check(request, principal, rest) | errors
@@ -345,7 +358,7 @@ class ImportPages:
     async def _create_rows(
         self, request: Request, principal: Principal, table: LinkTable, keys: Sequence[str], excluded: Container[int]
     ) -> dict[int, InvalidRequest]:
-        """Create the links of all rows that are not at an excluded position. Return the errors by their position."""
+        """Create the links of all rows except those in `excluded`. Return the errors by their position."""
         rows, errors = await _read_rows(request, table)
         new = {
             position: dataclasses.replace(row, idempotency_key=keys[position])
