@@ -70,7 +70,7 @@ async def test_examples_can_be_copied_separately_and_with_the_problems(
     findings.append(Finding("proxy", Level.NOTE, "none", "Add one.", {"For Caddy:": "a {\n\t<b>\n}"}))
     page = await browser.get("/ui/health")
     assert 'data-copy="a {\n\t&lt;b&gt;\n}"' in page.text
-    assert 'Add one.\n\nFor Caddy:\na {\n\t&lt;b&gt;\n}"' in page.text
+    assert 'Add one.\nFor Caddy:\na {\n\t&lt;b&gt;\n}"' in page.text
 
 
 async def test_only_long_advice_is_folded(browser: httpx.AsyncClient, findings: list[Finding]) -> None:

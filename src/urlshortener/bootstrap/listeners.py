@@ -118,7 +118,7 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
             services.explainer.read_waiting,
             proxies,
             public_url,
-            {**find_variables(os.environ), "DATA_DIR": str(settings.data_dir.absolute())},
+            _doctor_variables(settings),
         ),
         systems={
             "links": _SYSTEMS[settings.links_url.scheme],
@@ -127,6 +127,13 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
         },
         now=utc_now,
     )
+
+
+def _doctor_variables(settings: Settings) -> dict[str, str | None]:
+    """Return the environment variables that `doctor` needs to check this service."""
+    unused = ("ADMIN_TOKEN", "VISITOR_SECRET")  # also with the suffix _FILE
+    variables = {name: value for name, value in find_variables(os.environ).items() if not name.startswith(unused)}
+    return {**variables, "DATA_DIR": str(settings.data_dir.absolute())}
 
 
 def _auth(stores: Stores, settings: Settings) -> ApiKeyAuth:
