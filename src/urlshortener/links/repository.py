@@ -173,9 +173,10 @@ class LinkRepository(Protocol):
     async def find_created(
         self, first_key: str, last_key: str, limit: int | None = None, *, space: str = ""
     ) -> Mapping[str, Link]:
-        """Return the links that were created with an idempotency key from `first_key` to `last_key`, by their key.
+        """Return the links whose idempotency key is between `first_key` and `last_key`, inclusive.
 
-        The keys are sorted. Deleted links, and those whose key has been deleted, are left out.
+        The result maps each key to its link, and is sorted by key.
+        Deleted links, and those whose key has been deleted, are left out.
         """
         ...
 

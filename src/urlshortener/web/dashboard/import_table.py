@@ -131,7 +131,7 @@ class LinkTable:
 
     @property
     def text(self) -> str:
-        """The table in the format of cells copied from a spreadsheet. Empty lines keep the numbers of the rows."""
+        """The table as tab-separated text. Empty lines are inserted to preserve the row numbers."""
         all_rows = enumerate([self.columns, *self.rows])
         header, *rows = ([*row, *(column[place] for column in self.unused)] for place, row in all_rows)
         lines = [header]

@@ -99,7 +99,7 @@ class _Import:
         return [f"{self.key_prefix}{number:06}" for number in table.numbers]
 
     def by_row(self, links: Mapping[str, Link]) -> dict[int, Link]:
-        """Replace idempotency keys with row numbers. The result is empty for the longer keys of earlier versions."""
+        """Return the links by row number, or nothing if a key lacks a six-digit number, as in earlier versions."""
         numbers = [key.removeprefix(self.key_prefix) for key in links]
         is_valid = all(re.fullmatch("[0-9]{6}", number) for number in numbers)
         return dict(zip(map(int, numbers), links.values(), strict=True)) if is_valid else {}
