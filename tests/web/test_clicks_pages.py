@@ -610,8 +610,8 @@ async def test_an_unknown_country_is_explained(
         text_of(await browser.get(f"/ui/{path}")) for path in ("links/public", "links/private", "clicks")
     ]
     assert "no known country" not in public
-    assert "no known country" in private and "TRUSTED_PROXIES" in private
-    assert "no known country" in both and "TRUSTED_PROXIES" not in both
+    assert "no known country" in private and "reverse proxy" in private
+    assert "no known country" in both and "reverse proxy" not in both
 
 
 async def test_an_error_page_names_the_cause_and_leads_back_to_the_links(campaign: httpx.AsyncClient) -> None:

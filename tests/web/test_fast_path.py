@@ -32,6 +32,7 @@ def both_traced(tmp_path_factory: pytest.TempPathFactory) -> ServerPair:
         (PROXY, request_for("cat", BROWSER + INGRESS)),
         (PROXY, request_for("cat", INGRESS.lower())),
         (PROXY, request_for("cat", b"X-Forwarded-For: 6.6.6.6, 2001:db8:1::7 , 10.1.2.3\r\n")),
+        (PROXY, request_for("cat", b"X-Forwarded-For: 203.0.113.9:5678\r\n")),
         (PROXY, request_for("cat", b"X-Forwarded-For: unknown\r\n")),
         ("2001:db8:10::1", request_for("cat", INGRESS)),
         (STRANGER, request_for("cat", b"")),

@@ -132,7 +132,8 @@ FORWARDED = {"x-forwarded-for": "203.0.113.9", "x-forwarded-proto": "https"}
         ("10.0.0.1", FORWARDED, "is trusted, and reports that you opened https://go.example from 203.0.113.9"),
         ("10.0.0.2", FORWARDED, "is not trusted, so all clicks through it appear to come from 10.0.0.2"),
         ("10.0.0.1", {"x-forwarded-proto": "https"}, "does not forward IP addresses"),
-        ("10.0.0.1", {"x-forwarded-for": "203.0.113.9:5678"}, "does not forward IP addresses"),
+        ("10.0.0.1", {"x-forwarded-for": "unknown"}, "does not forward IP addresses"),
+        ("10.0.0.1", {"x-forwarded-for": "203.0.113.9:5678"}, "is trusted"),
         ("10.0.0.1", {}, "does not forward IP addresses"),
     ],
 )

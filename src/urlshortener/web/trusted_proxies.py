@@ -13,6 +13,7 @@ from urlshortener.web.problems import InvalidHost
 Network = IPv4Network | IPv6Network
 
 _HOST = re.compile(r"([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(:[0-9]{1,5})?", re.ASCII)
+_ADDRESS_WITH_PORT = re.compile(r"(?:([0-9.]{7,15})|\[([0-9A-Fa-f:.]{2,45})\])(?::[0-9]{1,5})?", re.ASCII)
 
 
 class TrustedProxies:
@@ -35,7 +36,7 @@ class TrustedProxies:
         if address is None or not self._trusted:
             return None if address is None else str(address)
         for part in reversed(forwarded_for.split(",")):
-            before = _parsed(part.strip()) if self._trusts(address) else None
+            before = _parsed(_without_port(part.strip())) if self._trusts(address) else None
             if before is None:
                 break
             address = before
@@ -80,7 +81,7 @@ def header(scope: Scope, name: bytes) -> str:
 
 def has_forwarded_address(scope: Scope) -> bool:
     """Return whether X-Forwarded-For ends with a valid IP address."""
-    return _parsed(_last(header(scope, b"x-forwarded-for"))) is not None
+    return _parsed(_without_port(_last(header(scope, b"x-forwarded-for")))) is not None
 
 
 def first_header(scope: Scope, name: bytes) -> str | None:
@@ -98,6 +99,12 @@ def _peer(scope: Scope) -> str | None:
 
 def _last(values: str) -> str:
     return values.rpartition(",")[2].strip()
+
+
+def _without_port(address: str) -> str:
+    """Remove the port from `192.0.2.1:5678` or `[2001:db8::1]:5678`. Some proxies, such as IIS, add it by default."""
+    match = _ADDRESS_WITH_PORT.fullmatch(address) if ":" in address else None
+    return (match[1] or match[2]) if match else address
 
 
 @lru_cache(1024)

@@ -72,7 +72,7 @@ class HealthPage:
             return [note(subject, description, advice)]
         if not has_forwarded_address(scope):
             description = Message("does not forward IP addresses, so all clicks appear to come from %(ip)s", ip=address)
-            advice = Message("Configure it to send the visitor’s IP address in `X-Forwarded-For`, without a port.")
+            advice = Message("Configure it to send the visitor’s IP address in `X-Forwarded-For`.")
             return [note(subject, description, advice)]
         origin = self._public_url.of_page(scope)
         return [
