@@ -57,7 +57,7 @@ class ComparisonPage:
             return await self._download(principal, view)
         search = ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request)).q
         if is_partial(request) and "q" in request.query_params:
-            suggestions = await self._suggest(principal, search, view.codes)
+            suggestions = await self._suggest(principal, search, links)
             return await render("comparison_suggestions.html", view=view, search=search, suggestions=suggestions)
         part = await self._render_clicks(request, view, links, has_missing_links=len(links) < len(requested))
         if is_partial(request):
@@ -72,7 +72,7 @@ class ComparisonPage:
             is_full=len(links) == MAX_COMPARED_LINKS,
             too_many_links=TOO_MANY_LINKS,
             search=search,
-            suggestions=await self._suggest(principal, search, view.codes),
+            suggestions=await self._suggest(principal, search, links),
         )
 
     def _view(self, request: Request, first_day: date | None) -> tuple[View, bool]:
@@ -87,8 +87,11 @@ class ComparisonPage:
     def _start_of_all_time(self, links: Iterable[Link]) -> date | None:
         """Return the day on which the oldest link was created, or None if it is before the daily counts begin."""
         calendar = self._analytics.calendar
-        first = min([calendar.today, *(link.created_at.astimezone(calendar.zone).date() for link in links)])
+        first = min([calendar.today, *map(self._creation_day, links)])
         return first if first >= calendar.first_single_day else None
+
+    def _creation_day(self, link: Link) -> date:
+        return link.created_at.astimezone(self._analytics.calendar.zone).date()
 
     async def _render_clicks(
         self, request: Request, view: View, links: Mapping[str, Link], *, has_missing_links: bool
@@ -101,6 +104,7 @@ class ComparisonPage:
             shown=shown,
             suggests_week=shown and view.period == "30d" and await self._last_week_has_more_trends(view, shown),
             links=links,
+            new_codes=[code for code, link in links.items() if before and self._creation_day(link) >= before.start],
             has_missing_links=has_missing_links,
             period=period,
             dates=format_period(period),
@@ -116,12 +120,20 @@ class ComparisonPage:
         week = await self._clicks.compare(view.codes, *periods) if without_trend else None
         return week is not None and any(map(week.changes.get, without_trend))
 
-    async def _suggest(self, principal: Principal, search: str, chosen: Sequence[str]) -> Sequence[Link]:
-        """Return the newest links that match. Without a search, suggest links only until there are two to compare."""
+    async def _suggest(self, principal: Principal, search: str, chosen: Mapping[str, Link]) -> Sequence[Link]:
+        """Return the newest links that match the search.
+
+        Without a search, suggest links only until there are two to compare. Links that have the first tag of the chosen
+        link come first.
+        """
         if len(chosen) == MAX_COMPARED_LINKS or (not search and len(chosen) > 1):
             return []
-        page = await self._links.list(principal, _MAX_SUGGESTIONS + len(chosen), None, ListView(q=search).selection)
-        return [link for link in page.links if link.code not in chosen][:_MAX_SUGGESTIONS]
+        with_same_tag = [ListView(tag=link.tags[0]) for link in chosen.values() if link.tags and not search]
+        found: dict[str, Link] = {}
+        for view in (*with_same_tag, ListView(q=search)):
+            page = await self._links.list(principal, _MAX_SUGGESTIONS + len(chosen), None, view.selection)
+            found |= {link.code: link for link in page.links if link.code not in chosen}
+        return list(found.values())[:_MAX_SUGGESTIONS]
 
     async def _download(self, principal: Principal, view: View) -> Response:
         period, before = self._clicks.periods(view, is_group=True)
