@@ -27,7 +27,7 @@ class Finding:
     level: Level
     description: str
     advice: str = ""
-    examples: Mapping[str, str] = field(default_factory=dict)  # label -> snippet; shown only on the page
+    examples: Mapping[str, str] = field(default_factory=dict)  # label -> snippet; shown only on the Health page
 
     def __str__(self) -> str:
         line = f"{self.level.value:5}  {self.subject}: {with_plain_numbers(self.description)}"

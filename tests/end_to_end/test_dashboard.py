@@ -164,8 +164,8 @@ def test_an_import_is_finished_without_a_row_and_its_links_line_up(chromium: Bro
         page.get_by_role("button", name="Create only the 1 link without errors").click()
         expect(page.get_by_role("heading", name="Remaining links")).to_be_visible()
         page.get_by_label("Target URL, row 2").fill("example.com/a")
-        page.get_by_role("button", name="Skip rows with errors and finish").click()
-        expect(page.get_by_text("paste them into row 2")).to_be_visible()
+        page.get_by_role("button", name="Create the valid links and skip the rest").click()
+        expect(page.get_by_text("paste them starting at row 2")).to_be_visible()
         check_accessibility(page)
         copied = page.get_by_role("button", name="Copy all short links").get_attribute("data-copy") or ""
         assert [line.rpartition("/")[2] for line in copied.split("\n")] == ["line-a", "", "line-c"]

@@ -29,6 +29,12 @@ def corrected(page: httpx.Response, wrong: str, right: str) -> Fields:
     return [(name, right if text == wrong else text) for name, text in TableForm(page.text).fields]
 
 
+async def finish(browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None) -> httpx.Response:
+    """Press the button that skips the rows with errors."""
+    [value] = re.findall('name="finish" value="([^"]*)"', page.text)
+    return await send(browser, fields or TableForm(page.text).fields, finish=value)
+
+
 def codes_in(page: httpx.Response) -> list[str]:
     return re.findall(r'<a href="/ui/links/([^"?]*)">', page.text)
 
@@ -109,7 +115,8 @@ async def test_every_row_shows_its_error_and_nothing_is_created_until_all_are_co
     assert "The code dog is used for several links here." in text
     assert "This is not a URL" in text
     again = await send(browser, corrected(page, "Cat", "lynx"))
-    assert "3 links cannot be created yet" in text_of(again)
+    assert "No links were created. 3 links cannot be created yet" in text_of(again)
+    assert "No links were created" not in text
     assert codes_in(await browser.get("/ui")) == ["cat"]
     last = corrected(again, "DOG", "wolf")
     created = await send(browser, [(name, text.replace("no address", "example.com")) for name, text in last])
@@ -580,18 +587,18 @@ async def test_the_new_short_links_can_be_copied_with_or_without_their_titles(br
     ]
 
 
-async def test_copied_links_line_up_with_the_table_if_rows_are_given_up(browser: httpx.AsyncClient) -> None:
+async def test_copied_links_line_up_with_the_table_if_rows_are_skipped(browser: httpx.AsyncClient) -> None:
     rows = ["url,code,title", "no url,,", "example.com/a,ant,A", "no url,,", "", "example.com/b,bee,B"]
     page = await check(browser, "\n".join(rows))
     assert 'name="finish"' not in page.text
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
-    assert "Skip rows with errors and finish" in text_of(rest) and "Back to the text" not in rest.text
-    result = await browser.get((await send(browser, TableForm(rest.text).fields, finish="yes")).headers["Location"])
+    assert "Skip rows with errors and finish" in text_of(rest) and "Edit as text" not in rest.text
+    result = await browser.get((await finish(browser, rest)).headers["Location"])
     assert re.findall(r'data-copy="([^"]*)" hidden>Copy [^<]+', result.text) == [
         "http://s.example/ant\n\n\nhttp://s.example/bee",
         "A\thttp://s.example/ant\r\n\t\r\n\t\r\nB\thttp://s.example/bee",
     ]
-    assert "into row 3. Rows without a new link" in text_of(result) and "B (row 6)" in text_of(result)
+    assert "starting at row 3. Rows without a new link" in text_of(result) and "B (row 6)" in text_of(result)
 
 
 @pytest.mark.parametrize("suffixes", [("0000000000", "0000000001"), ("000002", "900000")])
@@ -623,8 +630,35 @@ async def test_repeating_a_request_does_not_create_rows_with_errors(browser: htt
 async def test_finishing_creates_the_corrected_rows(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code\nno address,ant\nno host,bee\nexample.com/c,cat")
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
-    result = await send(browser, corrected(rest, "no address", "example.com/a"), finish="yes")
+    result = await finish(browser, rest, corrected(rest, "no address", "example.com/a"))
     assert codes_in(await browser.get(result.headers["Location"])) == ["ant", "cat"]
+
+
+async def test_finishing_shows_a_row_again_if_its_correction_is_invalid(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nno address,ant\nno host,bee\nexample.com/c,cat")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    again = await finish(browser, rest, corrected(rest, "no address", "still no address"))
+    assert "1 link cannot be created yet: row 2." in text_of(again)
+    assert codes_in(await browser.get((await finish(browser, again)).headers["Location"])) == ["cat"]
+
+
+async def test_finishing_does_not_drop_a_valid_row_that_gets_an_error(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nno address,ant\nno host,bee\nexample.com/c,cat")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    checked = await send(browser, corrected(rest, "no address", "example.com/a"), check="yes")
+    assert "Create the valid links and skip the rest" in text_of(checked) and "Skip rows" not in checked.text
+    fields = [(name, "x" * 65 if name == "added_tags" else text) for name, text in TableForm(checked.text).fields]
+    assert "1 link cannot be created yet: row 2." in text_of(await finish(browser, checked, fields))
+
+
+async def test_more_invalid_rows_than_fit_on_a_page_can_be_skipped(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nexample.com/c,cat\n" + "no address,\n" * 1001)
+    for _ in range(2):
+        page = await send(browser, TableForm(page.text).fields, valid="yes")
+    progress = await finish(browser, page)
+    last = await send(browser, TableForm(progress.text).fields)
+    assert "1 link cannot be created yet: row 1,003." in text_of(last)
+    assert codes_in(await browser.get((await finish(browser, last)).headers["Location"])) == ["cat"]
 
 
 async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncClient) -> None:
@@ -634,9 +668,36 @@ async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncCl
     assert codes_in(await browser.get(result.headers["Location"])) == ["cat"]
 
 
-async def test_rows_keep_their_numbers_when_they_are_edited_as_text(browser: httpx.AsyncClient) -> None:
-    page = await check(browser, "Our links\nurl,title\nexample.com/a,A\n\nno URL,B\n")
-    form = await send(browser, TableForm(page.text).fields, back="yes")
+async def edit_as_text(browser: httpx.AsyncClient, fields: Fields) -> Fields:
+    """Go back to the text of a table, and return the fields of its next preview."""
+    form = await send(browser, fields, back="yes")
     [text] = re.findall("<textarea[^>]*>(.*?)</textarea>", form.text, re.S)
-    page = await check(browser, html.unescape(text).removeprefix("\n"))
-    assert ("numbers", "3 5") in TableForm(page.text).fields
+    return TableForm((await check(browser, html.unescape(text).removeprefix("\n"))).text).fields
+
+
+@pytest.mark.parametrize(
+    ("table", "numbers"),
+    [
+        ("Our links\nurl,title\nexample.com/a,A\n\nno URL,B\n", "3 5"),
+        ("https://example.com/a\nhttps://example.com/b\n\nhttps://example.com/c", "1 2 4"),
+        pytest.param("url" + "\n" * 100_005 + "example.com/a\n\nexample.com/b", "100006 100008", id="many empty rows"),
+    ],
+)
+async def test_rows_keep_their_numbers_when_they_are_edited_as_text(
+    browser: httpx.AsyncClient, table: str, numbers: str
+) -> None:
+    page = await check(browser, table)
+    assert ("numbers", numbers) in await edit_as_text(browser, TableForm(page.text).fields)
+
+
+async def test_a_list_of_urls_keeps_its_empty_rows_if_it_needs_a_header(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "https://example.com/a\n\nhttps://example.com/b")
+    fields = [(name, "A title" if name == "title" else text) for name, text in TableForm(page.text).fields]
+    assert {("numbers", "2 4"), ("title", "A title")} <= set(await edit_as_text(browser, fields))
+
+
+@pytest.mark.parametrize("number", [-(10**30), 10**30])
+@pytest.mark.parametrize("button", ["back", "valid"])
+async def test_a_forged_row_number_causes_no_server_error(browser: httpx.AsyncClient, number: int, button: str) -> None:
+    rest = base64.b64encode(zlib.compress(b'{"cells": {"url": ["no address"]}, "numbers": [%d]}' % number)).decode()
+    assert (await send(browser, [("id", "0" * 16), ("rest", rest), (button, "yes")])).status_code == 200

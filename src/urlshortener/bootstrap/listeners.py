@@ -131,8 +131,8 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
 
 def _doctor_variables(settings: Settings) -> dict[str, str | None]:
     """Return the environment variables that `doctor` needs to check this service."""
-    unused = ("ADMIN_TOKEN", "VISITOR_SECRET")  # also with the suffix _FILE
-    variables = {name: value for name, value in find_variables(os.environ).items() if not name.startswith(unused)}
+    not_needed = ("ADMIN_TOKEN", "VISITOR_SECRET")  # these prefixes also match the _FILE variants
+    variables = {name: value for name, value in find_variables(os.environ).items() if not name.startswith(not_needed)}
     return {**variables, "DATA_DIR": str(settings.data_dir.absolute())}
 
 

@@ -185,7 +185,7 @@ class LinkRepository(Protocol):
         ...
 
     async def find_used_keys(self, keys: Collection[str], *, space: str = "") -> Collection[str]:
-        """Return the subset of these idempotency keys that are stored, even if their link is deleted."""
+        """Return the idempotency keys that were already used to create a link, including deleted links."""
         ...
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:

@@ -185,7 +185,7 @@ class LinkService:
         return await self._repository.count_created(key_prefix, key_prefix + _LAST_CHARACTER, space=principal.space)
 
     async def find_used_keys(self, principal: Principal, keys: Collection[str]) -> Collection[str]:
-        """Return the subset of these idempotency keys that have created a link, even if it is now deleted."""
+        """Return the idempotency keys that were already used to create a link, including deleted links."""
         principal.require(Role.EDITOR)
         return await self._repository.find_used_keys(keys, space=principal.space)
 

@@ -55,6 +55,7 @@ _DATE_NAMES = {
 }
 _LIKELY_CODE = re.compile("[a-z0-9_-]*")  # a column "Name" with other cells may contain names of people
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
+_MAX_ROW_NUMBER = 999_999
 _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
 
 
@@ -134,11 +135,20 @@ class LinkTable:
         """The table as tab-separated text. Empty lines are inserted to preserve the row numbers."""
         all_rows = enumerate([self.columns, *self.rows])
         header, *rows = ([*row, *(column[place] for column in self.unused)] for place, row in all_rows)
-        lines = [header]
-        for number, row in zip(self.numbers, rows, strict=True):
-            lines += [[]] * (min(number, MAX_ROWS) - len(lines) - 1)
+        lines, numbers = [header], self.numbers
+        if numbers[0] == 1:  # the table was a list of URLs without a header
+            if rows[0][0].startswith(("http://", "https://")) and not any(any(row[1:]) for row in rows):
+                lines, rows = [], [row[:1] for row in rows]
+            else:
+                numbers = [number + 1 for number in numbers]
+        for number, row in zip(numbers, rows, strict=True):
+            lines += [[]] * max(0, min(number, _MAX_ROW_NUMBER) - len(lines) - 1)
             lines.append(row)
         return format_rows(lines, "\t")
+
+    def checksum(self, position: int) -> str:
+        """Return a short text that changes if the row at this position is edited."""
+        return f"{zlib.crc32(msgspec.json.encode([self.numbers[position], *self.rows[position]])):x}"
 
     @property
     def unused_fields(self) -> Sequence[tuple[str, str]]:

@@ -99,7 +99,7 @@ class _Import:
         return [f"{self.key_prefix}{number:06}" for number in table.numbers]
 
     def by_row(self, links: Mapping[str, Link]) -> dict[int, Link]:
-        """Return the links by row number, or nothing if a key lacks a six-digit number, as in earlier versions."""
+        """Return the links by row number. The result is empty if any key has the format of an earlier version."""
         numbers = [key.removeprefix(self.key_prefix) for key in links]
         is_valid = all(re.fullmatch("[0-9]{6}", number) for number in numbers)
         return dict(zip(map(int, numbers), links.values(), strict=True)) if is_valid else {}
@@ -158,6 +158,7 @@ class ImportPages:
         errors: Mapping[int, InvalidRequest],
         *,
         updated: TitleUpdateResult | None = None,
+        is_refused: bool = False,
     ) -> Response:
         """Show a table with its errors, its duplicates and the titles that differ from those of existing links."""
         new, _ = await _read_rows(request, table)
@@ -172,6 +173,7 @@ class ImportPages:
             duplicates=duplicates,
             new_titles=await find_new_titles(self._links, principal, new, existing),
             updated=updated,
+            is_refused=is_refused,
             created=await self._links.count_created(principal, state.key_prefix) if state.done else 0,
         )
 
@@ -272,9 +274,8 @@ class ImportPages:
             if "check" in texts or "remove" in texts:
                 errors = await self._check(request, principal, table)
                 return await self._preview(request, principal, table, state, errors)
-            return await self._submit_part(
-                request, principal, table, state, only_valid=only_valid, skip_errors="finish" in texts
-            )
+            discarded = _words(texts.get("finish", b""))
+            return await self._submit_part(request, principal, table, state, only_valid=only_valid, discarded=discarded)
         except Unavailable as error:
             if "continue" in texts:
                 return await _progress_page(table, state, error, only_valid=only_valid)
@@ -290,30 +291,32 @@ class ImportPages:
         state: _Import,
         *,
         only_valid: bool,
-        skip_errors: bool,
+        discarded: Container[str],
     ) -> Response:
         """Create the links of the next part. Then show its errors, the progress or the result.
 
-        With `only_valid`, rows with errors are shown at the end, unless `skip_errors` is set too.
+        With `only_valid`, rows with errors are shown at the end, except those whose checksum is in `discarded`.
         """
         pending = state.pending_rows(table)
         part, later = pending[:PART_ROWS], pending[PART_ROWS:]
         errors = await self._create_part(request, principal, table.only(part), state, only_valid=only_valid)
         invalid = _errors_to_correct(errors)
         if invalid and not only_valid:
-            return await self._preview(request, principal, table, state, errors)
-        failed = [*range(len(pending), len(table.rows)), *sorted(invalid)]
+            is_refused = not await self._links.find_created(principal, state.key_prefix, 1)
+            return await self._preview(request, principal, table, state, errors, is_refused=is_refused)
+        to_correct = sorted(position for position in invalid if table.checksum(position) not in discarded)
+        failed = [*range(len(pending), len(table.rows)), *to_correct]
         done, skipped = state.done + len(part), state.skipped + len(errors) - len(invalid)
         if any(any(table.rows[position]) for position in later):
             rest = await asyncio.to_thread(table.only, [*later, *failed])
             return await _progress_page(rest, _Import(state.id, done, len(failed), skipped), only_valid=only_valid)
-        if skip_errors or not failed:
+        if not failed:
             return redirect(f"{IMPORT}/{dataclasses.replace(state, skipped=skipped)}")
         rest = await asyncio.to_thread(table.only, failed)
         # Keep the id, so that the result also lists the links that were created so far.
         has_links = await self._links.find_created(principal, state.key_prefix, 1)
         state = _Import(state.id, done, skipped=skipped) if has_links else _Import(skipped=skipped)
-        # `_check` ignores idempotency keys, so carry these errors over.
+        # `_check` cannot detect KeyReused or Gone, so keep those errors.
         errors = {
             position: invalid[old_position]
             for position, old_position in enumerate(failed[:PART_ROWS])
@@ -437,11 +440,13 @@ async def _table_page(
     duplicates: Mapping[int, str] | None = None,
     new_titles: Mapping[int, NewTitle] | None = None,
     updated: TitleUpdateResult | None = None,
+    is_refused: bool = False,
     created: int = 0,
 ) -> Response:
     """Show the first part of a table.
 
     `duplicates` has the codes of links with the same target as a row. `created` counts the links of earlier parts.
+    `is_refused` means that the user has tried to create the links, but none were created.
     """
     return await render(
         "import_table.html",
@@ -460,6 +465,7 @@ async def _table_page(
         labels=COLUMNS,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
         problem=problem,
+        is_refused=is_refused,
         created=created,
         created_url=f"{IMPORT}/{state}",
     )
