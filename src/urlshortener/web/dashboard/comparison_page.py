@@ -2,11 +2,12 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from datetime import date
+from datetime import date, timedelta
 
 from starlette.requests import Request
 from starlette.responses import Response
 
+from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import InvalidParameter
 from urlshortener.links.link import Link
@@ -18,7 +19,7 @@ from urlshortener.web.dashboard.click_tables import clicked_links, table_by_link
 from urlshortener.web.dashboard.clicks import ClicksReader, format_period, time_limit
 from urlshortener.web.dashboard.clicks_part import refresh, with_version
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
-from urlshortener.web.dashboard.comparison import Comparison
+from urlshortener.web.dashboard.comparison import Comparison, first_half
 from urlshortener.web.dashboard.downloads import MAX_DOWNLOAD_SECONDS, csv_download
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import LINKS_ON_A_PAGE, ListView
@@ -93,6 +94,10 @@ class ComparisonPage:
     def _creation_day(self, link: Link) -> date:
         return link.created_at.astimezone(self._analytics.calendar.zone).date()
 
+    def _is_new(self, link: Link, period: Period, before: Period) -> bool:
+        """Return whether a link existed in the period, but was created too late to have a trend."""
+        return before.start + timedelta(first_half(len(before.day_numbers))) <= self._creation_day(link) < period.end
+
     async def _render_clicks(
         self, request: Request, view: View, links: Mapping[str, Link], *, has_missing_links: bool
     ) -> str:
@@ -104,7 +109,7 @@ class ComparisonPage:
             shown=shown,
             suggests_week=shown and view.period == "30d" and await self._last_week_has_more_trends(view, shown),
             links=links,
-            new_codes=[code for code, link in links.items() if before and self._creation_day(link) >= before.start],
+            new_codes=[code for code, link in links.items() if before and self._is_new(link, period, before)],
             has_missing_links=has_missing_links,
             period=period,
             dates=format_period(period),
@@ -128,9 +133,9 @@ class ComparisonPage:
         """
         if len(chosen) == MAX_COMPARED_LINKS or (not search and len(chosen) > 1):
             return []
-        with_same_tag = [ListView(tag=link.tags[0]) for link in chosen.values() if link.tags and not search]
+        tag_views = [ListView(tag=link.tags[0]) for link in chosen.values() if link.tags and not search]
         found: dict[str, Link] = {}
-        for view in (*with_same_tag, ListView(q=search)):
+        for view in (*tag_views, ListView(q=search)):
             page = await self._links.list(principal, _MAX_SUGGESTIONS + len(chosen), None, view.selection)
             found |= {link.code: link for link in page.links if link.code not in chosen}
         return list(found.values())[:_MAX_SUGGESTIONS]
