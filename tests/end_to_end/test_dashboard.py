@@ -148,9 +148,9 @@ def test_an_edit_of_an_import_removes_the_numbers_of_valid_and_invalid_rows(chro
         page.get_by_role("link", name="Create many links").click()
         page.get_by_label("Copy the cells").fill("url\nexample.com/valid\nno address\nnor this")
         page.get_by_role("button", name="Preview the import").click()
-        expect(page.get_by_role("button", name="Create only the 1 link without errors")).to_be_visible()
+        expect(page.get_by_role("button", name="Skip rows with errors and create 1 link")).to_be_visible()
         page.get_by_label("Target URL, row 3").fill("example.com/corrected")
-        expect(page.get_by_role("button", name="Create only the links without errors")).to_be_visible()
+        expect(page.get_by_role("button", name="Skip rows with errors and create the others")).to_be_visible()
         expect(page.locator("#errors")).to_contain_text("Errors from the last check: row 3, row 4")
         expect(page.locator("#error-count")).to_have_text("Your changes have not been checked yet.")
 
@@ -161,10 +161,8 @@ def test_an_import_is_finished_without_a_row_and_its_links_line_up(chromium: Bro
         page.get_by_role("link", name="Create many links").click()
         page.get_by_label("Copy the cells").fill("url,code\nno address,line-a\nnor this,line-b\nexample.com/c,line-c")
         page.get_by_role("button", name="Preview the import").click()
-        page.get_by_role("button", name="Create only the 1 link without errors").click()
-        expect(page.get_by_role("heading", name="Remaining links")).to_be_visible()
         page.get_by_label("Target URL, row 2").fill("example.com/a")
-        page.get_by_role("button", name="Create the valid links and skip the rest").click()
+        page.get_by_role("button", name="Skip rows with errors and create the others").click()
         expect(page.get_by_text("paste them starting at row 2")).to_be_visible()
         check_accessibility(page)
         copied = page.get_by_role("button", name="Copy all short links").get_attribute("data-copy") or ""

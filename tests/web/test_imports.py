@@ -186,7 +186,7 @@ async def test_a_duplicate_stays_marked_after_an_error_and_is_kept_once_edited(b
 async def test_skipped_rows_are_not_among_the_rows_to_correct(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/a", code="ant")
     page = await check(browser, "url,code\nexample.com/a,ant\nexample.com/b,bee\nno address,cat")
-    assert "Create only the 1 link without errors" in text_of(page)
+    assert "Skip rows with errors and create 1 link" in text_of(page)
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
     assert ("code", "ant") not in TableForm(rest.text).fields
     address = (await send(browser, corrected(rest, "no address", "example.com/c"))).headers["Location"]
@@ -226,7 +226,7 @@ async def test_utm_parameters_are_kept_in_rows_that_are_corrected_later(browser:
 
 async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code\nno address,dog\nhttps://example.com/,cat")
-    assert "Create only the 1 link without errors" in text_of(page)
+    assert "Skip rows with errors and create 1 link" in text_of(page)
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
     assert "Remaining links 1 link has been created so far." in text_of(rest)
     [created] = re.findall('href="(/ui/import/[^"]*)" target="_blank"', rest.text)  # the other rows must stay open
@@ -590,10 +590,7 @@ async def test_the_new_short_links_can_be_copied_with_or_without_their_titles(br
 async def test_copied_links_line_up_with_the_table_if_rows_are_skipped(browser: httpx.AsyncClient) -> None:
     rows = ["url,code,title", "no url,,", "example.com/a,ant,A", "no url,,", "", "example.com/b,bee,B"]
     page = await check(browser, "\n".join(rows))
-    assert 'name="finish"' not in page.text
-    rest = await send(browser, TableForm(page.text).fields, valid="yes")
-    assert "Skip rows with errors and finish" in text_of(rest) and "Edit as text" not in rest.text
-    result = await browser.get((await finish(browser, rest)).headers["Location"])
+    result = await browser.get((await finish(browser, page)).headers["Location"])
     assert re.findall(r'data-copy="([^"]*)" hidden>Copy [^<]+', result.text) == [
         "http://s.example/ant\n\n\nhttp://s.example/bee",
         "A\thttp://s.example/ant\r\n\t\r\n\t\r\nB\thttp://s.example/bee",
@@ -639,6 +636,7 @@ async def test_finishing_shows_a_row_again_if_its_correction_is_invalid(browser:
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
     again = await finish(browser, rest, corrected(rest, "no address", "still no address"))
     assert "1 link cannot be created yet: row 2." in text_of(again)
+    assert "Skip rows with errors and finish" in text_of(again) and "Edit as text" not in again.text
     assert codes_in(await browser.get((await finish(browser, again)).headers["Location"])) == ["cat"]
 
 
@@ -646,9 +644,22 @@ async def test_finishing_does_not_drop_a_valid_row_that_gets_an_error(browser: h
     page = await check(browser, "url,code\nno address,ant\nno host,bee\nexample.com/c,cat")
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
     checked = await send(browser, corrected(rest, "no address", "example.com/a"), check="yes")
-    assert "Create the valid links and skip the rest" in text_of(checked) and "Skip rows" not in checked.text
+    assert "Skip rows with errors and create 1 link" in text_of(checked)
     fields = [(name, "x" * 65 if name == "added_tags" else text) for name, text in TableForm(checked.text).fields]
     assert "1 link cannot be created yet: row 2." in text_of(await finish(browser, checked, fields))
+
+
+async def test_rows_are_not_skipped_if_no_link_was_created(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url\nno address\nexample.com/c")
+    again = await finish(browser, page, corrected(page, "example.com/c", ""))
+    assert "No links were created. 1 link cannot be created yet: row 2." in text_of(again)
+    assert 'name="finish"' not in again.text
+
+
+async def test_a_row_can_be_skipped_after_a_column_was_assigned(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,Foo,utm_source\nno address,a,mail\nexample.com/c,b,mail")
+    page = await send(browser, [*TableForm(page.text).fields, ("column-0", "note")], check="yes")
+    assert (await finish(browser, page)).status_code == 303
 
 
 async def test_more_invalid_rows_than_fit_on_a_page_can_be_skipped(browser: httpx.AsyncClient) -> None:
@@ -672,7 +683,8 @@ async def edit_as_text(browser: httpx.AsyncClient, fields: Fields) -> Fields:
     """Go back to the text of a table, and return the fields of its next preview."""
     form = await send(browser, fields, back="yes")
     [text] = re.findall("<textarea[^>]*>(.*?)</textarea>", form.text, re.S)
-    return TableForm((await check(browser, html.unescape(text).removeprefix("\n"))).text).fields
+    page = await send(browser, TableForm(form.text).fields, table=html.unescape(text).removeprefix("\n"))
+    return TableForm(page.text).fields
 
 
 @pytest.mark.parametrize(
@@ -688,6 +700,28 @@ async def test_rows_keep_their_numbers_when_they_are_edited_as_text(
 ) -> None:
     page = await check(browser, table)
     assert ("numbers", numbers) in await edit_as_text(browser, TableForm(page.text).fields)
+
+
+@pytest.mark.parametrize(
+    ("first_url", "numbers", "urls"),
+    [
+        ("", "3", []),
+        ("example.com/new", "1 3", ["https://example.com/new"]),
+        ("https://example.com/1,2,3,4,5;", "2 4", ["https://example.com/1,2,3,4,5;"]),
+    ],
+)
+async def test_an_edited_list_of_urls_can_be_edited_as_text(
+    browser: httpx.AsyncClient, first_url: str, numbers: str, urls: list[str]
+) -> None:
+    page = await check(browser, "https://example.com/a\n\nhttps://example.com/b;1,2")
+    fields = await edit_as_text(browser, corrected(page, "https://example.com/a", first_url))
+    assert ("numbers", numbers) in fields
+    assert [text for name, text in fields if name == "url"] == [*urls, "https://example.com/b;1,2"]
+
+
+async def test_the_added_tags_are_kept_while_a_table_is_edited_as_text(browser: httpx.AsyncClient) -> None:
+    fields = dict(TableForm((await check(browser, "url\nexample.com")).text).fields) | {"added_tags": "spring"}
+    assert ("added_tags", "spring") in await edit_as_text(browser, list(fields.items()))
 
 
 async def test_a_list_of_urls_keeps_its_empty_rows_if_it_needs_a_header(browser: httpx.AsyncClient) -> None:

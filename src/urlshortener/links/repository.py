@@ -185,7 +185,7 @@ class LinkRepository(Protocol):
         ...
 
     async def find_used_keys(self, keys: Collection[str], *, space: str = "") -> Collection[str]:
-        """Return the idempotency keys that were already used to create a link, including deleted links."""
+        """Return those of the idempotency keys that have already created a link, even if it has since been deleted."""
         ...
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:

@@ -54,6 +54,7 @@ _DATE_NAMES = {
     **dict.fromkeys(("end", "enddate", "lastday", "expirydate", "validuntil"), "expires_at"),
 }
 _LIKELY_CODE = re.compile("[a-z0-9_-]*")  # a column "Name" with other cells may contain names of people
+_PLAIN_URL = re.compile("https?://[^,;]+", re.IGNORECASE)  # in the first line, , and ; could be taken for separators
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
 _MAX_ROW_NUMBER = 999_999
 _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
@@ -132,13 +133,19 @@ class LinkTable:
 
     @property
     def text(self) -> str:
-        """The table as tab-separated text. Empty lines are inserted to preserve the row numbers."""
+        """The table as tab-separated text. Empty lines are inserted to preserve the row numbers.
+
+        All numbers increase by one if the table had no header, but needs one now.
+        """
         all_rows = enumerate([self.columns, *self.rows])
         header, *rows = ([*row, *(column[place] for column in self.unused)] for place, row in all_rows)
         lines, numbers = [header], self.numbers
-        if numbers[0] == 1:  # the table was a list of URLs without a header
-            if rows[0][0].startswith(("http://", "https://")) and not any(any(row[1:]) for row in rows):
-                lines, rows = [], [row[:1] for row in rows]
+        if numbers[0] == 1 and not any(rows[0]):
+            rows, numbers = rows[1:], numbers[1:]  # the header takes its place
+        elif numbers[0] == 1:  # the table was a list of URLs without a header
+            rows[0][0] = with_scheme(rows[0][0])
+            if _PLAIN_URL.fullmatch(rows[0][0]) and not any(any(row[1:]) for row in rows):
+                lines = []
             else:
                 numbers = [number + 1 for number in numbers]
         for number, row in zip(numbers, rows, strict=True):
@@ -147,8 +154,9 @@ class LinkTable:
         return format_rows(lines, "\t")
 
     def checksum(self, position: int) -> str:
-        """Return a short text that changes if the row at this position is edited."""
-        return f"{zlib.crc32(msgspec.json.encode([self.numbers[position], *self.rows[position]])):x}"
+        """Return a checksum of the number and the cells of a row."""
+        cells = sorted(zip(self.columns, self.rows[position], strict=True))
+        return f"{zlib.crc32(msgspec.json.encode([self.numbers[position], cells])):x}"
 
     @property
     def unused_fields(self) -> Sequence[tuple[str, str]]:

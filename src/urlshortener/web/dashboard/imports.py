@@ -141,12 +141,13 @@ class ImportPages:
         content = texts.get("file") or texts.get("table", b"")
         if len(content) > _MAX_TABLE_BYTES:
             return await _form(error=_TOO_LARGE)
+        tags = _decode(texts.get("added_tags", b""))[:MAX_ADDED_TAGS_LENGTH]  # from an earlier preview
         try:
             table = await asyncio.to_thread(LinkTable.read, content)
-            table = await self._with_campaign_tag(principal, table)
+            table = dataclasses.replace(table, added_tags=tags or await self._campaign_tag(principal, table))
             errors = await self._check(request, principal, table)
         except InvalidRequest as error:
-            return await _form(_decode(texts.get("table", b"")), error.message)
+            return await _form(_decode(texts.get("table", b"")), error.message, added_tags=tags)
         return await self._preview(request, principal, table, _Import(), errors)
 
     async def _preview(
@@ -158,7 +159,7 @@ class ImportPages:
         errors: Mapping[int, InvalidRequest],
         *,
         updated: TitleUpdateResult | None = None,
-        is_refused: bool = False,
+        nothing_created: bool = False,
     ) -> Response:
         """Show a table with its errors, its duplicates and the titles that differ from those of existing links."""
         new, _ = await _read_rows(request, table)
@@ -173,7 +174,7 @@ class ImportPages:
             duplicates=duplicates,
             new_titles=await find_new_titles(self._links, principal, new, existing),
             updated=updated,
-            is_refused=is_refused,
+            nothing_created=nothing_created,
             created=await self._links.count_created(principal, state.key_prefix) if state.done else 0,
         )
 
@@ -205,11 +206,11 @@ class ImportPages:
         removed = {position for position in duplicates if str(position) in marked}
         return await asyncio.to_thread(table.only, [each for each in range(len(table.rows)) if each not in removed])
 
-    async def _with_campaign_tag(self, principal: Principal, table: LinkTable) -> LinkTable:
+    async def _campaign_tag(self, principal: Principal, table: LinkTable) -> str:
         """Suggest the campaign of a table as a tag, so that the campaign has a report."""
         tag = as_tag(await asyncio.to_thread(lambda: table.untagged_campaign))
         renamed = tag and await self._links.find_new_tag_name(principal, tag)
-        return dataclasses.replace(table, added_tags=renamed or tag)
+        return renamed or tag
 
     async def show_links(self, request: Request, principal: Principal) -> Response:
         """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""
@@ -264,7 +265,7 @@ class ImportPages:
         if not state.done and not any(map(any, table.rows)):
             raise InvalidBody(Message("The table is empty."))
         if "back" in texts:
-            return await _form(await asyncio.to_thread(lambda: table.text))
+            return await _form(await asyncio.to_thread(lambda: table.text), added_tags=table.added_tags)
         only_valid = "valid" in texts or "finish" in texts
         try:
             if "titles" in texts:
@@ -274,8 +275,10 @@ class ImportPages:
             if "check" in texts or "remove" in texts:
                 errors = await self._check(request, principal, table)
                 return await self._preview(request, principal, table, state, errors)
-            discarded = _words(texts.get("finish", b""))
-            return await self._submit_part(request, principal, table, state, only_valid=only_valid, discarded=discarded)
+            checksums_to_skip = _words(texts.get("finish", b""))
+            return await self._submit_part(
+                request, principal, table, state, only_valid=only_valid, checksums_to_skip=checksums_to_skip
+            )
         except Unavailable as error:
             if "continue" in texts:
                 return await _progress_page(table, state, error, only_valid=only_valid)
@@ -291,20 +294,21 @@ class ImportPages:
         state: _Import,
         *,
         only_valid: bool,
-        discarded: Container[str],
+        checksums_to_skip: Container[str],
     ) -> Response:
         """Create the links of the next part. Then show its errors, the progress or the result.
 
-        With `only_valid`, rows with errors are shown at the end, except those whose checksum is in `discarded`.
+        With `only_valid`, rows with errors are shown at the end, except those whose checksum is in `checksums_to_skip`.
         """
         pending = state.pending_rows(table)
         part, later = pending[:PART_ROWS], pending[PART_ROWS:]
         errors = await self._create_part(request, principal, table.only(part), state, only_valid=only_valid)
         invalid = _errors_to_correct(errors)
+        has_links = bool(await self._links.find_created(principal, state.key_prefix, 1))
         if invalid and not only_valid:
-            is_refused = not await self._links.find_created(principal, state.key_prefix, 1)
-            return await self._preview(request, principal, table, state, errors, is_refused=is_refused)
-        to_correct = sorted(position for position in invalid if table.checksum(position) not in discarded)
+            return await self._preview(request, principal, table, state, errors, nothing_created=not has_links)
+        # Without links, there would be no result to show.
+        to_correct = sorted(each for each in invalid if not has_links or table.checksum(each) not in checksums_to_skip)
         failed = [*range(len(pending), len(table.rows)), *to_correct]
         done, skipped = state.done + len(part), state.skipped + len(errors) - len(invalid)
         if any(any(table.rows[position]) for position in later):
@@ -314,7 +318,6 @@ class ImportPages:
             return redirect(f"{IMPORT}/{dataclasses.replace(state, skipped=skipped)}")
         rest = await asyncio.to_thread(table.only, failed)
         # Keep the id, so that the result also lists the links that were created so far.
-        has_links = await self._links.find_created(principal, state.key_prefix, 1)
         state = _Import(state.id, done, skipped=skipped) if has_links else _Import(skipped=skipped)
         # `_check` cannot detect KeyReused or Gone, so keep those errors.
         errors = {
@@ -322,9 +325,8 @@ class ImportPages:
             for position, old_position in enumerate(failed[:PART_ROWS])
             if isinstance(invalid.get(old_position), KeyReused | Gone)
         }
-        return await self._preview(
-            request, principal, rest, state, await self._check(request, principal, rest) | errors
-        )
+        errors = await self._check(request, principal, rest) | errors
+        return await self._preview(request, principal, rest, state, errors, nothing_created=not has_links)
 
     async def _create_part(
         self, request: Request, principal: Principal, table: LinkTable, state: _Import, *, only_valid: bool
@@ -409,8 +411,10 @@ def _titles_and_urls(links: Sequence[Link | None], origin: str) -> str:
     return format_rows(rows, "\t").rstrip() if any(title for title, _ in rows) else ""
 
 
-async def _form(text: str = "", error: str = "") -> Response:
-    return await render("import.html", text=text, error=error, max_bytes=_MAX_TABLE_BYTES, advice=ADVICE)
+async def _form(text: str = "", error: str = "", *, added_tags: str = "") -> Response:
+    return await render(
+        "import.html", text=text, error=error, added_tags=added_tags, max_bytes=_MAX_TABLE_BYTES, advice=ADVICE
+    )
 
 
 async def _progress_page(
@@ -440,13 +444,13 @@ async def _table_page(
     duplicates: Mapping[int, str] | None = None,
     new_titles: Mapping[int, NewTitle] | None = None,
     updated: TitleUpdateResult | None = None,
-    is_refused: bool = False,
+    nothing_created: bool = False,
     created: int = 0,
 ) -> Response:
     """Show the first part of a table.
 
     `duplicates` has the codes of links with the same target as a row. `created` counts the links of earlier parts.
-    `is_refused` means that the user has tried to create the links, but none were created.
+    `nothing_created` means that the user has tried to create the links, but none were created.
     """
     return await render(
         "import_table.html",
@@ -465,7 +469,7 @@ async def _table_page(
         labels=COLUMNS,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
         problem=problem,
-        is_refused=is_refused,
+        nothing_created=nothing_created,
         created=created,
         created_url=f"{IMPORT}/{state}",
     )

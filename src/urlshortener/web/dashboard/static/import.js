@@ -29,7 +29,7 @@ document.addEventListener("input", ({ target }) => {
   for (const name of ["aria-invalid", "aria-describedby"]) target.removeAttribute(name);
   target.nextElementSibling.style.visibility = "hidden"; // without moving the next rows
   if (document.querySelector(".cells [aria-invalid]")) return;
-  for (const outdated of document.querySelectorAll("#errors, #error-count, [name=valid]")) outdated.style.visibility = "hidden";
+  for (const outdated of document.querySelectorAll("#errors, #error-count, [name=valid], [name=finish]")) outdated.style.visibility = "hidden";
 });
 
 // The button in an error message enters the suggested code.
