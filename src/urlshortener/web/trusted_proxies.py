@@ -13,7 +13,7 @@ from urlshortener.web.problems import InvalidHost
 Network = IPv4Network | IPv6Network
 
 _HOST = re.compile(r"([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(:[0-9]{1,5})?", re.ASCII)
-_ADDRESS_WITH_PORT = re.compile(r"(?:([0-9.]{7,15})|\[([0-9A-Fa-f:.]{2,45})\])(?::[0-9]{1,5})?", re.ASCII)
+_ADDRESS_WITH_OPTIONAL_PORT = re.compile(r"(?:([0-9.]{7,15})|\[([0-9A-Fa-f:.]{2,45})\])(?::[0-9]{1,5})?", re.ASCII)
 
 
 class TrustedProxies:
@@ -103,7 +103,7 @@ def _last(values: str) -> str:
 
 def _without_port(address: str) -> str:
     """Remove the port from `192.0.2.1:5678` or `[2001:db8::1]:5678`. Some proxies, such as IIS, add it by default."""
-    match = _ADDRESS_WITH_PORT.fullmatch(address) if ":" in address else None
+    match = _ADDRESS_WITH_OPTIONAL_PORT.fullmatch(address) if ":" in address else None
     return (match[1] or match[2]) if match else address
 
 
