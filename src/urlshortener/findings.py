@@ -1,5 +1,6 @@
 """The findings that `urlshortener doctor` prints, and that the page "Health" shows."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
@@ -8,6 +9,7 @@ from urlshortener.messages import Message, with_plain_numbers
 
 MISSING_CLICKS = Message("missing clicks")
 """The subject of the check that every redirect was counted."""
+_COMMAND = re.compile(": `([^`]+)`(?: |$)")  # printed on its own line, so that it is easy to copy
 
 
 class Level(Enum):
@@ -31,7 +33,8 @@ class Finding:
 
     def __str__(self) -> str:
         line = f"{self.level.value:5}  {self.subject}: {with_plain_numbers(self.description)}"
-        return f"{line}\n       -> {self.advice}" if self.advice else line
+        advice = _COMMAND.sub(r":\n\n              \1\n\n          ", self.advice).rstrip()
+        return f"{line}\n       -> {advice}" if advice else line
 
 
 def ok(subject: str, description: str, advice: str = "") -> Finding:

@@ -82,9 +82,9 @@ def test_the_crontab_line_from_doctor_creates_a_backup(tmp_path: Path, has_other
         system.start()
         create_link(system)
         report = system.shortener_process.ask("doctor").stdout
-        [command] = re.findall(r"`0 3 \* \* \* (.+)`", report)
+        [command] = re.findall(r"^ +0 3 \* \* \* (.+)", report, re.MULTILINE)
         command = re.split(r"(?<!\\)%", command)[0].replace(r"\%", "%")  # as cron does
-        assert f"`{command}`" in report
+        assert command in map(str.strip, report.splitlines())
         subprocess.run(["/bin/sh", "-c", command], cwd=tmp_path, env={"HOME": str(tmp_path)}, check=True, timeout=60)
         assert "backup: the last one was made" in system.shortener_process.ask("doctor").stdout
     assert "TIMEZONE=Asia/Tokyo" in command
