@@ -80,8 +80,8 @@ async def test_each_link_has_its_own_daily_clicks_without_bots(browser: httpx.As
     ("period", "days_ago", "row"),
     [
         ("period=today", 1, "/dog4 20 -80%"),
-        ("period=7d", 7, "/dog4 20 new link"),  # the first half of that period has no clicks
-        ("period=30d", 30, "/dog4 20 new link"),
+        ("period=7d", 7, "/dog4 20 new"),  # the first half of that period has no clicks
+        ("period=30d", 30, "/dog4 20 new"),
         ("from=2026-11-22&to=2026-11-22", 2, "/dog0 25 -100%"),
     ],
 )
@@ -119,7 +119,7 @@ async def test_the_ranking_links_to_a_comparison_with_the_previous_period(
     record = {CLICKS: 2, **Counter(quarter_hour_keys(96 * NOVEMBER_10, NOVEMBER_10, is_bot=False) * 2)}
     await archive.save(NOVEMBER_10, {"cat": record, ALL_LINKS: record})
     page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare with the previous period"))
-    assert "/dog4 0 new link /cat1 2 new link" in text_of(page)
+    assert "/dog4 0 new /cat1 2 new" in text_of(page)
     assert "Compare with the previous period" not in (await browser.get(f"{path}?period=today")).text
 
 
@@ -169,7 +169,7 @@ async def test_the_page_gives_each_reason_for_a_missing_trend(
     for codes in (["dog"], ["late"], ["dog", "rare"], ["dog", "late", "rare"]):
         page = await browser.get("/ui/clicks/compare", params={"code": codes, "period": "30d"})
         assert [code for code, reason in reasons.items() if reason in page.text] == codes
-    assert "/dog4 30 new link /late" in text_of(page) and "0 25 – /rare" in text_of(page)
+    assert "/dog4 30 new /late" in text_of(page) and "0 25 – /rare" in text_of(page)
     assert "last 7 days" not in page.text, "that period has no trend either"
 
 
@@ -177,9 +177,7 @@ async def test_a_link_is_not_new_in_a_period_before_its_creation(browser: httpx.
     assert "/cat0 2 –" in text_of(await browser.get(f"{CAT_AND_DOG}&from=2026-11-11&to=2026-11-11"))
 
 
-@pytest.mark.parametrize(
-    ("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 new link /cat3 0 new link")]
-)
+@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 new /cat3 0 new")])
 async def test_the_last_7_days_are_suggested_if_they_give_a_link_its_only_trend(
     browser: httpx.AsyncClient, archive: DayArchive, previous: int, row: str
 ) -> None:
@@ -188,12 +186,12 @@ async def test_the_last_7_days_are_suggested_if_they_give_a_link_its_only_trend(
     month = await browser.get(f"{CAT_AND_DOG}&period=30d")
     assert row in text_of(month)
     week = text_of(await browser.get(follow(month, "Show trends for the last 7 days")))
-    assert "/dog4 20 -80% /cat1 2 new link" in week and "Show trends" not in week
+    assert "/dog4 20 -80% /cat1 2 new" in week and "Show trends" not in week
 
 
 async def test_the_legend_has_the_trend_of_each_link(browser: httpx.AsyncClient, archive: DayArchive) -> None:
     await archive.save(day_number(date(2026, 10, 1)), {"dog": {CLICKS: 40}})
-    assert "/cat3 new link /dog4 -90%" in text_of(await browser.get(f"{CAT_AND_DOG}&period=30d"))
+    assert "/cat3 (new link) /dog4 -90%" in text_of(await browser.get(f"{CAT_AND_DOG}&period=30d"))
 
 
 @pytest.mark.parametrize("calendar", [Calendar(Clock(), RETENTION, ZoneInfo("Europe/Berlin"))])
@@ -329,7 +327,7 @@ async def test_a_viewer_compares_the_most_clicked_links(browser: httpx.AsyncClie
     await sign_in(browser, people, Role.VIEWER)
     page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare links"))
     assert "Invite a colleague" not in page.text
-    assert data_table(page)["Day"][:2] == ["/dog", "/cat"] and figures(page)["/dog"] == "4 new link"
+    assert data_table(page)["Day"][:2] == ["/dog", "/cat"] and figures(page)["/dog"] == "4 (new link)"
 
 
 async def test_an_admin_who_shares_the_page_can_invite_a_colleague(browser: httpx.AsyncClient) -> None:
