@@ -662,6 +662,28 @@ async def test_a_row_can_be_skipped_after_a_column_was_assigned(browser: httpx.A
     assert (await finish(browser, page)).status_code == 303
 
 
+async def test_a_row_with_a_line_break_can_be_skipped(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, 'url,note\r\nno address,"one\r\ntwo"\r\nexample.com/c,x')
+    first, *others = TableForm(page.text).fields  # the parser ignores the text area of the first note
+    assert (await finish(browser, page, [first, ("note", "one\r\ntwo"), *others])).status_code == 303
+
+
+async def test_a_row_can_be_skipped_or_cleared_if_all_other_links_exist(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url,code\nexample.com/a,ant\nno address,")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    cleared = await send(browser, corrected(rest, "no address", ""))
+    for response in (await finish(browser, page), await finish(browser, rest), cleared):
+        assert "1 link was skipped" in text_of(await browser.get(response.headers["Location"]))
+
+
+async def test_the_links_of_an_import_are_not_duplicates_of_their_own_rows(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url\nexample.com/a\nno address")
+    await finish(browser, page)
+    again = await send(browser, corrected(page, "no address", "example.com/a"), check="yes")
+    assert "already have a short link: row 3 " in text_of(again)
+
+
 async def test_more_invalid_rows_than_fit_on_a_page_can_be_skipped(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code\nexample.com/c,cat\n" + "no address,\n" * 1001)
     for _ in range(2):
@@ -719,9 +741,15 @@ async def test_an_edited_list_of_urls_can_be_edited_as_text(
     assert [text for name, text in fields if name == "url"] == [*urls, "https://example.com/b;1,2"]
 
 
-async def test_the_added_tags_are_kept_while_a_table_is_edited_as_text(browser: httpx.AsyncClient) -> None:
-    fields = dict(TableForm((await check(browser, "url\nexample.com")).text).fields) | {"added_tags": "spring"}
-    assert ("added_tags", "spring") in await edit_as_text(browser, list(fields.items()))
+@pytest.mark.parametrize(("tags", "expected"), [("print", "print"), ("", ""), ("sprng", "spring")])
+async def test_editing_as_text_keeps_the_added_tags_unless_they_were_suggested(
+    browser: httpx.AsyncClient, tags: str, expected: str
+) -> None:
+    page = await check(browser, "url,utm_campaign\nexample.com,sprng")
+    fields = dict(TableForm(page.text).fields) | {"added_tags": tags}
+    form = await send(browser, list(fields.items()), back="yes")
+    page = await send(browser, TableForm(form.text).fields, table="url,utm_campaign\nexample.com,spring")
+    assert ("added_tags", expected) in TableForm(page.text).fields
 
 
 async def test_a_list_of_urls_keeps_its_empty_rows_if_it_needs_a_header(browser: httpx.AsyncClient) -> None:

@@ -185,7 +185,7 @@ class LinkRepository(Protocol):
         ...
 
     async def find_used_keys(self, keys: Collection[str], *, space: str = "") -> Collection[str]:
-        """Return those of the idempotency keys that have already created a link, even if it has since been deleted."""
+        """Return the idempotency keys that were already used to create a link, even if it was later deleted."""
         ...
 
     async def tags(self, limit: int, *, space: str = "") -> Sequence[TagCount]:

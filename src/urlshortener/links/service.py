@@ -185,7 +185,7 @@ class LinkService:
         return await self._repository.count_created(key_prefix, key_prefix + _LAST_CHARACTER, space=principal.space)
 
     async def find_used_keys(self, principal: Principal, keys: Collection[str]) -> Collection[str]:
-        """Return those of the idempotency keys that have already created a link, even if it has since been deleted."""
+        """Return the idempotency keys that were already used to create a link, even if it was later deleted."""
         principal.require(Role.EDITOR)
         return await self._repository.find_used_keys(keys, space=principal.space)
 

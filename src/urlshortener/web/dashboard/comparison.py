@@ -115,14 +115,14 @@ def format_late_start(daily_clicks: Sequence[int], period: Period | None, today:
     return format_date(day, DAY_AND_MONTH) if (today - day).days < 365 else format_date(day)
 
 
-def first_half(days: int) -> int:
+def days_in_first_half(days: int) -> int:
     """Return the number of days in the first half of a period."""
     return (days + 1) // 2
 
 
 def _starts_late(daily_clicks: Sequence[int]) -> bool:
     """Return whether the first half of a period has no clicks."""
-    return not any(daily_clicks[: first_half(len(daily_clicks))])
+    return not any(daily_clicks[: days_in_first_half(len(daily_clicks))])
 
 
 def _interval(period: Period, first_day_with_hours: date) -> str:

@@ -19,7 +19,7 @@ from urlshortener.web.dashboard.click_tables import clicked_links, table_by_link
 from urlshortener.web.dashboard.clicks import ClicksReader, format_period, time_limit
 from urlshortener.web.dashboard.clicks_part import refresh, with_version
 from urlshortener.web.dashboard.clicks_view import ALL_TIME, PERIODS, View
-from urlshortener.web.dashboard.comparison import Comparison, first_half
+from urlshortener.web.dashboard.comparison import Comparison, days_in_first_half
 from urlshortener.web.dashboard.downloads import MAX_DOWNLOAD_SECONDS, csv_download
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.list_view import LINKS_ON_A_PAGE, ListView
@@ -96,7 +96,11 @@ class ComparisonPage:
 
     def _is_new(self, link: Link, period: Period, before: Period) -> bool:
         """Return whether a link existed in the period, but was created too late to have a trend."""
-        return before.start + timedelta(first_half(len(before.day_numbers))) <= self._creation_day(link) < period.end
+        return (
+            before.start + timedelta(days_in_first_half(len(before.day_numbers)))
+            <= self._creation_day(link)
+            < period.end
+        )
 
     async def _render_clicks(
         self, request: Request, view: View, links: Mapping[str, Link], *, has_missing_links: bool

@@ -54,7 +54,8 @@ _DATE_NAMES = {
     **dict.fromkeys(("end", "enddate", "lastday", "expirydate", "validuntil"), "expires_at"),
 }
 _LIKELY_CODE = re.compile("[a-z0-9_-]*")  # a column "Name" with other cells may contain names of people
-_PLAIN_URL = re.compile("https?://[^,;]+", re.IGNORECASE)  # in the first line, , and ; could be taken for separators
+# A comma or a semicolon in the first line could be mistaken for the separator.
+_PLAIN_URL = re.compile("https?://[^,;]+", re.IGNORECASE)
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
 _MAX_ROW_NUMBER = 999_999
 _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
@@ -141,7 +142,7 @@ class LinkTable:
         header, *rows = ([*row, *(column[place] for column in self.unused)] for place, row in all_rows)
         lines, numbers = [header], self.numbers
         if numbers[0] == 1 and not any(rows[0]):
-            rows, numbers = rows[1:], numbers[1:]  # the header takes its place
+            rows, numbers = rows[1:], numbers[1:]  # row 1 was cleared, so the header can use that line
         elif numbers[0] == 1:  # the table was a list of URLs without a header
             rows[0][0] = with_scheme(rows[0][0])
             if _PLAIN_URL.fullmatch(rows[0][0]) and not any(any(row[1:]) for row in rows):
@@ -155,7 +156,8 @@ class LinkTable:
 
     def checksum(self, position: int) -> str:
         """Return a checksum of the number and the cells of a row."""
-        cells = sorted(zip(self.columns, self.rows[position], strict=True))
+        words = map(str.split, self.rows[position])  # forms change line breaks
+        cells = sorted(zip(self.columns, words, strict=True))
         return f"{zlib.crc32(msgspec.json.encode([self.numbers[position], cells])):x}"
 
     @property

@@ -141,10 +141,12 @@ class ImportPages:
         content = texts.get("file") or texts.get("table", b"")
         if len(content) > _MAX_TABLE_BYTES:
             return await _form(error=_TOO_LARGE)
-        tags = _decode(texts.get("added_tags", b""))[:MAX_ADDED_TAGS_LENGTH]  # from an earlier preview
+        tags = _decode(texts["added_tags"])[:MAX_ADDED_TAGS_LENGTH] if "added_tags" in texts else None
         try:
             table = await asyncio.to_thread(LinkTable.read, content)
-            table = dataclasses.replace(table, added_tags=tags or await self._campaign_tag(principal, table))
+            table = dataclasses.replace(
+                table, added_tags=await self._campaign_tag(principal, table) if tags is None else tags
+            )
             errors = await self._check(request, principal, table)
         except InvalidRequest as error:
             return await _form(_decode(texts.get("table", b"")), error.message, added_tags=tags)
@@ -164,7 +166,10 @@ class ImportPages:
         """Show a table with its errors, its duplicates and the titles that differ from those of existing links."""
         new, _ = await _read_rows(request, table)
         found = await self._find_duplicates(request, principal, new)
-        duplicates = {position: code for position, code in found.items() if position not in errors}
+        keys = state.idempotency_keys(table.first_part())
+        # After going back in the browser, a row's own link is not a duplicate.
+        used = await self._links.find_used_keys(principal, [keys[position] for position in found]) if found else ()
+        duplicates = {each: code for each, code in found.items() if each not in errors and keys[each] not in used}
         existing, own_hosts = _existing_codes(errors), self._public_url.own_hosts(request.scope)
         return await _table_page(
             table,
@@ -262,10 +267,10 @@ class ImportPages:
         """Create the links of a table that was checked, check it again, update titles, or return to its text."""
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
         state = _Import.parse(_decode(texts["id"]))
-        if not state.done and not any(map(any, table.rows)):
+        if not (state.done or state.skipped) and not any(map(any, table.rows)):
             raise InvalidBody(Message("The table is empty."))
         if "back" in texts:
-            return await _form(await asyncio.to_thread(lambda: table.text), added_tags=table.added_tags)
+            return await self._edit_as_text(principal, table)
         only_valid = "valid" in texts or "finish" in texts
         try:
             if "titles" in texts:
@@ -285,6 +290,15 @@ class ImportPages:
             if is_scripted(request):  # the browser shows the error, and keeps the page
                 raise
             return await _table_page(table, state, problem=error.message)
+
+    async def _edit_as_text(self, principal: Principal, table: LinkTable) -> Response:
+        """Show the form with the text of a table. Keep its tags, unless they were only suggested by its campaign."""
+        try:
+            is_suggested = table.added_tags == await self._campaign_tag(principal, table)
+        except Unavailable:
+            is_suggested = False
+        text = await asyncio.to_thread(lambda: table.text)
+        return await _form(text, added_tags=None if is_suggested else table.added_tags)
 
     async def _submit_part(
         self,
@@ -307,10 +321,10 @@ class ImportPages:
         has_links = bool(await self._links.find_created(principal, state.key_prefix, 1))
         if invalid and not only_valid:
             return await self._preview(request, principal, table, state, errors, nothing_created=not has_links)
-        # Without links, there would be no result to show.
-        to_correct = sorted(each for each in invalid if not has_links or table.checksum(each) not in checksums_to_skip)
-        failed = [*range(len(pending), len(table.rows)), *to_correct]
         done, skipped = state.done + len(part), state.skipped + len(errors) - len(invalid)
+        has_result = has_links or skipped  # otherwise, skipping the errors would leave nothing to show
+        to_correct = sorted(each for each in invalid if not has_result or table.checksum(each) not in checksums_to_skip)
+        failed = [*range(len(pending), len(table.rows)), *to_correct]
         if any(any(table.rows[position]) for position in later):
             rest = await asyncio.to_thread(table.only, [*later, *failed])
             return await _progress_page(rest, _Import(state.id, done, len(failed), skipped), only_valid=only_valid)
@@ -411,7 +425,7 @@ def _titles_and_urls(links: Sequence[Link | None], origin: str) -> str:
     return format_rows(rows, "\t").rstrip() if any(title for title, _ in rows) else ""
 
 
-async def _form(text: str = "", error: str = "", *, added_tags: str = "") -> Response:
+async def _form(text: str = "", error: str = "", *, added_tags: str | None = None) -> Response:
     return await render(
         "import.html", text=text, error=error, added_tags=added_tags, max_bytes=_MAX_TABLE_BYTES, advice=ADVICE
     )
