@@ -102,7 +102,7 @@ def _last(values: str) -> str:
 
 
 def _without_port(address: str) -> str:
-    """Remove the port from `192.0.2.1:5678` or `[2001:db8::1]:5678`. Some proxies, such as IIS, add it by default."""
+    """Remove the port from `192.0.2.1:5678` or `[2001:db8::1]:5678`. Some proxies include it."""
     match = _ADDRESS_WITH_OPTIONAL_PORT.fullmatch(address) if ":" in address else None
     return (match[1] or match[2]) if match else address
 

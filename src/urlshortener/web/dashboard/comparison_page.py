@@ -96,11 +96,8 @@ class ComparisonPage:
 
     def _is_new(self, link: Link, period: Period, before: Period) -> bool:
         """Return whether a link existed in the period, but was created too late to have a trend."""
-        return (
-            before.start + timedelta(days_in_first_half(len(before.day_numbers)))
-            <= self._creation_day(link)
-            < period.end
-        )
+        second_half_start = before.start + timedelta(days=days_in_first_half(len(before.day_numbers)))
+        return second_half_start <= self._creation_day(link) < period.end
 
     async def _render_clicks(
         self, request: Request, view: View, links: Mapping[str, Link], *, has_missing_links: bool
