@@ -156,7 +156,7 @@ class LinkTable:
 
     def checksum(self, position: int) -> str:
         """Return a checksum of the number and the cells of a row."""
-        words = map(str.split, self.rows[position])  # forms change line breaks
+        words = map(str.split, self.rows[position])  # ignore whitespace, because browsers change line breaks
         cells = sorted(zip(self.columns, words, strict=True))
         return f"{zlib.crc32(msgspec.json.encode([self.numbers[position], cells])):x}"
 

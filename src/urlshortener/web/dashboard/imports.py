@@ -141,15 +141,14 @@ class ImportPages:
         content = texts.get("file") or texts.get("table", b"")
         if len(content) > _MAX_TABLE_BYTES:
             return await _form(error=_TOO_LARGE)
-        tags = _decode(texts["added_tags"])[:MAX_ADDED_TAGS_LENGTH] if "added_tags" in texts else None
+        typed_tags = _decode(texts["added_tags"])[:MAX_ADDED_TAGS_LENGTH] if "added_tags" in texts else None
         try:
             table = await asyncio.to_thread(LinkTable.read, content)
-            table = dataclasses.replace(
-                table, added_tags=await self._campaign_tag(principal, table) if tags is None else tags
-            )
+            tags = await self._campaign_tag(principal, table) if typed_tags is None else typed_tags
+            table = dataclasses.replace(table, added_tags=tags)
             errors = await self._check(request, principal, table)
         except InvalidRequest as error:
-            return await _form(_decode(texts.get("table", b"")), error.message, added_tags=tags)
+            return await _form(_decode(texts.get("table", b"")), error.message, added_tags=typed_tags)
         return await self._preview(request, principal, table, _Import(), errors)
 
     async def _preview(
