@@ -223,26 +223,31 @@ def test_holding_space_selects_a_link_once_and_does_not_scroll(chromium: Browser
         assert page.evaluate("prevented") == [True, True]
 
 
-def test_the_keyboard_returns_to_the_same_row_after_an_action(chromium: Browser, system: System) -> None:
+@pytest.mark.parametrize("pause_ms", [0, 1000])
+def test_after_an_action_the_keys_continue_from_its_row(chromium: Browser, system: System, pause_ms: int) -> None:
+    """The row gets the focus after a delay. A key must have the same effect before and after that."""
     with new_page(chromium) as page:
+        page.clock.install(time=0)
         rows = open_list(page, system, 3)
-        for key in ("Escape", *"jjjxd"):
+        page.clock.pause_at(3600)
+        for action, message, key, next_row in (("d", "Disabled", "j", 2), ("r", "Enabled", "ArrowUp", 0)):
+            rows.nth(1).get_by_role("link").first.press("x")
+            page.keyboard.press(action)
+            expect(message_about(page, message)).to_be_visible()
+            page.clock.run_for(pause_ms)
             page.keyboard.press(key)
-        expect(message_about(page, "Disabled")).to_be_visible()
-        page.keyboard.press("j")
-        expect(rows.nth(2).get_by_role("link").first).to_be_focused()
+            page.clock.run_for(1000)
+            expect(rows.nth(next_row).get_by_role("link").first).to_be_focused()
+
+
+def test_after_an_action_the_down_key_leads_from_the_search_to_the_first_row(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        rows = open_list(page, system, 2)
+        for key in ("Escape", *"jjxd"):
+            page.keyboard.press(key)
+        expect(rows.nth(1)).to_be_focused()
         for key in ("/", "ArrowDown"):
             page.keyboard.press(key)
-        expect(rows.first.get_by_role("link").first).to_be_focused()
-
-
-def test_after_an_action_the_keys_move_on_from_the_focused_row(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        rows = open_list(page, system, 3)
-        for key in "xd":
-            rows.nth(1).get_by_role("link").first.press(key)
-        expect(rows.nth(1)).to_be_focused()
-        page.keyboard.press("k")
         expect(rows.first.get_by_role("link").first).to_be_focused()
 
 

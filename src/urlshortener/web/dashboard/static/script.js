@@ -398,12 +398,16 @@ document.addEventListener("htmx:afterSettle", (event) => {
   const start = saved ?? first ?? row ?? period ?? change ?? document.getElementById(event.detail.pathInfo?.anchor) ?? document.querySelector("h1");
   const result = document.querySelector("p.message, #undo:not(:focus-within) p, #saved")?.firstChild;
   const messages = [result, document.querySelector("main p[role=alert]")];
+  const moveFocus = () => {
+    removeEventListener("keydown", moveFocus, true);
+    if (!start || document.activeElement !== document.body) return;
+    if (!start.matches("a, button, input, textarea")) start.tabIndex = -1;
+    start.focus({ preventScroll: true });
+    moveCaretToEnd(start);
+  };
+  if (start === row) addEventListener("keydown", moveFocus, true); // a key must have the same effect during the delay
   setTimeout(() => {
-    if (start && document.activeElement === document.body) {
-      if (!start.matches("a, button, input, textarea")) start.tabIndex = -1;
-      start.focus({ preventScroll: true });
-      moveCaretToEnd(start);
-    }
+    moveFocus();
     // Screen readers ignore messages that arrive with the page, so insert them again.
     setTimeout(() => messages.forEach((each) => each?.replaceWith(each.cloneNode(true))), SCREEN_READER_DELAY_MS);
   }, SCREEN_READER_DELAY_MS);
@@ -894,7 +898,7 @@ function press(key) {
   return true;
 }
 
-// After an action on the list, `j` and `k` return to the row that last had the focus.
+// If the focus is outside the list, `j` and `k` return to the row that last had it.
 const listedLinks = () => [...document.querySelectorAll(".links li")];
 const focusedRow = () => listedLinks().indexOf(document.activeElement.closest(".links li"));
 let lastRow = 0;
@@ -970,13 +974,13 @@ document.addEventListener("keydown", (event) => {
     const isShortcut = isInEmptyUrl && "/?".includes(event.key);
     if (!isShortcut && event.key !== "ArrowDown") return;
   }
-  const isInRow = event.target.matches("#links .name > a");
+  const isInRow = document.activeElement.matches("#links .name > a, .links li"); // a row has the focus after an action
   const actions = {
     "?": openShortcuts, j: () => goToLink(1), k: () => goToLink(-1), Enter: openLink,
     // From the search field, do not move into an outdated list.
     ArrowDown: () => (event.target.id === "search" ? !unappliedFilters.size : isInRow || isInEmptyUrl) && goToLink(1),
     ArrowUp: () => isInRow && goToLink(-1),
-    " ": () => isInRow && (event.repeat || press("x")), // holding the key must not scroll the page
+    " ": () => event.target.matches("#links .name > a") && (event.repeat || press("x")), // holding the key must not scroll the page
   };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
   if (!isDone) return;
