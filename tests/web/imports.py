@@ -2,11 +2,13 @@
 
 import csv
 import io
+import re
 from html.parser import HTMLParser
 
 import httpx
 
 Fields = list[tuple[str, str]]
+TABLE = "url\tcode\ttitle\ttags\nhttps://example.com/a\tant\tAn ant\tsale, mail\nexample.com/b\t\tA bee\t\n"
 
 
 class TableForm(HTMLParser):
@@ -36,3 +38,17 @@ async def create(browser: httpx.AsyncClient, fields: Fields) -> list[dict[str, s
     created = await send(browser, fields)
     exported = await browser.get(created.headers["Location"] + "?csv")
     return list(csv.DictReader(io.StringIO(exported.content.decode("utf-8-sig"))))
+
+
+def corrected(page: httpx.Response, wrong: str, right: str) -> Fields:
+    return [(name, right if text == wrong else text) for name, text in TableForm(page.text).fields]
+
+
+async def finish(browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None) -> httpx.Response:
+    """Press the button that skips the rows with errors."""
+    [value] = re.findall('name="finish" value="([^"]*)"', page.text)
+    return await send(browser, fields or TableForm(page.text).fields, finish=value)
+
+
+def codes_in(page: httpx.Response) -> list[str]:
+    return re.findall(r'<a href="/ui/links/([^"?]*)">', page.text)

@@ -2,15 +2,11 @@
 
 import asyncio
 import dataclasses
-import re
-import secrets
 from collections.abc import Collection, Container, Mapping, Sequence
-from dataclasses import dataclass
 
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import (
     CodeTaken,
     Gone,
@@ -18,21 +14,17 @@ from urlshortener.errors import (
     InvalidRequest,
     KeyReused,
     LinkExists,
-    NotFound,
     TooManyRequests,
     Unavailable,
 )
-from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
-from urlshortener.transfer.formulas import escape_formula
-from urlshortener.transfer.spreadsheet import format_rows
-from urlshortener.web.csv_export import csv_file
 from urlshortener.web.dashboard import IMPORT
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.import_errors import RowErrors, describe_errors
+from urlshortener.web.dashboard.import_state import ImportState
 from urlshortener.web.dashboard.import_table import (
     ADVICE,
     COLUMNS,
@@ -47,9 +39,7 @@ from urlshortener.web.dashboard.import_titles import (
     find_new_titles,
     save_titles,
 )
-from urlshortener.web.dashboard.link_counts import ExportedClicks
 from urlshortener.web.dashboard.link_form import as_tag, taken_code_error
-from urlshortener.web.dashboard.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
 from urlshortener.web.public_url import PublicUrl
@@ -58,55 +48,11 @@ _MAX_TABLE_BYTES = 4 * 1024 * 1024
 _MAX_BYTES = _MAX_TABLE_BYTES + 768 * 1024  # the form that the page sends back is larger than the table
 _TOO_LARGE = Message("The table is larger than 4 MiB. %(advice)s", advice=ADVICE)
 _SHOWN_ROWS = 100
-_MAX_COPIED_ROWS = 5_000  # including empty ones
 _RETRY_SECONDS = 5
-_ID = re.compile("([0-9a-f]{16})(?:-([0-9]{1,6})-([0-9]{1,6})(?:-([0-9]{1,6}))?)?")
-
-
-@dataclass(frozen=True, slots=True)
-class _Import:
-    """Identifies a table, and records the progress of its import."""
-
-    id: str = dataclasses.field(default_factory=lambda: secrets.token_hex(8))
-    done: int = 0  # the number of rows in earlier parts
-    failed: int = 0  # how many of them had errors; they have been moved to the end of the table
-    skipped: int = 0  # how many of them had a link that already existed
-
-    @classmethod
-    def parse(cls, text: str) -> "_Import":
-        """Read the result of `str`. Raises NotFound."""
-        match = _ID.fullmatch(text)
-        if match is None:
-            raise NotFound(Message("There is no such table."))
-        return cls(match[1], *(int(number or 0) for number in match.groups()[1:]))
-
-    def __str__(self) -> str:
-        if self.skipped:  # otherwise, use the shorter forms, which the previous version can also read
-            return f"{self.id}-{self.done}-{self.failed}-{self.skipped}"
-        return f"{self.id}-{self.done}-{self.failed}" if self.done else self.id
-
-    def pending_rows(self, table: LinkTable) -> range:
-        """Return the positions of the rows that have not been submitted yet."""
-        return range(len(table.rows) - self.failed)
-
-    @property
-    def key_prefix(self) -> str:
-        """The prefix of the idempotency keys of all rows."""
-        return f"page-{self.id}-"
-
-    def idempotency_keys(self, table: LinkTable) -> list[str]:
-        """Return the idempotency key of each row. The keys sort in row order."""
-        return [f"{self.key_prefix}{number:06}" for number in table.numbers]
-
-    def by_row(self, links: Mapping[str, Link]) -> dict[int, Link]:
-        """Return the links by row number. The result is empty if any key has the format of an earlier version."""
-        numbers = [key.removeprefix(self.key_prefix) for key in links]
-        is_valid = all(re.fullmatch("[0-9]{6}", number) for number in numbers)
-        return dict(zip(map(int, numbers), links.values(), strict=True)) if is_valid else {}
 
 
 class ImportPages:
-    """Shows a table and the errors in it, creates its links, and shows them with their short URLs.
+    """Shows a table and the errors in it, and creates its links.
 
     A long table is handled in parts. The browser submits one after the other, and stops at a part with errors. If the
     user has chosen to create only the valid links, rows with errors are collected instead, and shown at the end.
@@ -114,13 +60,11 @@ class ImportPages:
     A row is skipped if a link with the same code and target exists, so a table can be extended and imported again.
     The titles of these links are updated only on request.
 
-    Each row has an idempotency key, so that submitting the table again does not create a link twice. The links of a
-    table are also found by these keys.
+    Each row has an idempotency key, so that submitting the table again does not create a link twice.
     """
 
-    def __init__(self, links: LinkService, analytics: AnalyticsService, public_url: PublicUrl) -> None:
+    def __init__(self, links: LinkService, public_url: PublicUrl) -> None:
         self._links = links
-        self._analytics = analytics
         self._public_url = public_url
 
     async def show_form(self, request: Request, principal: Principal) -> Response:
@@ -149,14 +93,14 @@ class ImportPages:
             errors = await self._check(request, principal, table)
         except InvalidRequest as error:
             return await _form(_decode(texts.get("table", b"")), error.message, added_tags=typed_tags)
-        return await self._preview(request, principal, table, _Import(), errors)
+        return await self._preview(request, principal, table, ImportState(), errors)
 
     async def _preview(
         self,
         request: Request,
         principal: Principal,
         table: LinkTable,
-        state: _Import,
+        state: ImportState,
         errors: Mapping[int, InvalidRequest],
         *,
         updated: TitleUpdateResult | None = None,
@@ -183,7 +127,7 @@ class ImportPages:
         )
 
     async def _update_titles(
-        self, request: Request, principal: Principal, table: LinkTable, state: _Import, previewed: Collection[str]
+        self, request: Request, principal: Principal, table: LinkTable, state: ImportState, previewed: Collection[str]
     ) -> Response:
         """Give existing links the titles of their rows, and show the table again."""
         new, _ = await _read_rows(request, table)
@@ -216,56 +160,12 @@ class ImportPages:
         renamed = tag and await self._links.find_new_tag_name(principal, tag)
         return renamed or tag
 
-    async def show_links(self, request: Request, principal: Principal) -> Response:
-        """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""
-        state = _Import.parse(request.path_params["id"])
-        total = await self._links.count_created(principal, state.key_prefix)
-        if not total and not state.skipped:
-            raise NotFound(Message("These links were created more than 30 days ago, or have been deleted."))
-        origin = self._public_url.of(request.scope)
-        if "csv" in request.query_params:
-            clicks = ExportedClicks(self._links, self._analytics)
-            return await csv_file(clicks.read, principal, await self._all_created(principal, state, total), origin)
-        if "qr" in request.query_params:
-            found = await self._links.find_created(principal, state.key_prefix, links_to_load(request))
-            now = self._analytics.calendar.now()
-            return await show_qr_codes(
-                request, list(found.values()), origin, request.url.path, total=min(total, MAX_QR_CODES), now=now
-            )
-        can_copy_all = total <= PART_ROWS
-        found = await self._links.find_created(principal, state.key_prefix, total if can_copy_all else _SHOWN_ROWS)
-        by_row = state.by_row(found)
-        column = _with_gaps(by_row) if can_copy_all else []
-        return await render(
-            "imported.html",
-            links=list(found.values()),
-            row_numbers=list(by_row),
-            urls="\n".join(f"{origin}/{link.code}" if link else "" for link in column),
-            titles_and_urls=_titles_and_urls(column, origin) if total <= _SHOWN_ROWS else "",
-            has_gaps=None in column,
-            total=total,
-            skipped=state.skipped,
-            origin=origin,
-            address=request.url.path,
-            shown=_SHOWN_ROWS,
-            max_qr_codes=MAX_QR_CODES,
-        )
-
-    async def _all_created(self, principal: Principal, state: _Import, total: int) -> Sequence[Link]:
-        """Load the links of a table with one query for each thousand rows, so that no query is slow."""
-        links: list[Link] = []
-        for thousands in range(1_000):  # row numbers in keys have six digits
-            links += (await self._links.find_created(principal, f"{state.key_prefix}{thousands:03}")).values()
-            if len(links) >= total:
-                break
-        return links
-
     async def _submit_checked(
         self, request: Request, principal: Principal, fields: Sequence[tuple[str, bytes]], texts: Mapping[str, bytes]
     ) -> Response:
         """Create the links of a table that was checked, check it again, update titles, or return to its text."""
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
-        state = _Import.parse(_decode(texts["id"]))
+        state = ImportState.parse(_decode(texts["id"]))
         if not (state.done or state.skipped) and not any(map(any, table.rows)):
             raise InvalidBody(Message("The table is empty."))
         if "back" in texts:
@@ -304,7 +204,7 @@ class ImportPages:
         request: Request,
         principal: Principal,
         table: LinkTable,
-        state: _Import,
+        state: ImportState,
         *,
         only_valid: bool,
         checksums_to_skip: Container[str],
@@ -326,12 +226,12 @@ class ImportPages:
         failed = [*range(len(pending), len(table.rows)), *to_correct]
         if any(any(table.rows[position]) for position in later):
             rest = await asyncio.to_thread(table.only, [*later, *failed])
-            return await _progress_page(rest, _Import(state.id, done, len(failed), skipped), only_valid=only_valid)
+            return await _progress_page(rest, ImportState(state.id, done, len(failed), skipped), only_valid=only_valid)
         if not failed:
             return redirect(f"{IMPORT}/{dataclasses.replace(state, skipped=skipped)}")
         rest = await asyncio.to_thread(table.only, failed)
         # Keep the id, so that the result also lists the links that were created so far.
-        state = _Import(state.id, done, skipped=skipped) if has_links else _Import(skipped=skipped)
+        state = ImportState(state.id, done, skipped=skipped) if has_links else ImportState(skipped=skipped)
         # `_check` cannot detect KeyReused or Gone, so keep those errors.
         errors = {
             position: invalid[old_position]
@@ -342,7 +242,7 @@ class ImportPages:
         return await self._preview(request, principal, rest, state, errors, nothing_created=not has_links)
 
     async def _create_part(
-        self, request: Request, principal: Principal, table: LinkTable, state: _Import, *, only_valid: bool
+        self, request: Request, principal: Principal, table: LinkTable, state: ImportState, *, only_valid: bool
     ) -> dict[int, InvalidRequest]:
         """Create the links of one part, and return its errors.
 
@@ -409,21 +309,6 @@ def _existing_codes(errors: Mapping[int, InvalidRequest]) -> dict[int, str]:
     return {position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)}
 
 
-def _with_gaps(links: Mapping[int, Link]) -> Sequence[Link | None]:
-    """Return the link of each row from the first link to the last, or None if the row has none.
-
-    The result is empty if there are too many rows to copy.
-    """
-    numbers = range(min(links), max(links) + 1) if links else ()
-    return [links.get(number) for number in numbers] if len(numbers) <= _MAX_COPIED_ROWS else []
-
-
-def _titles_and_urls(links: Sequence[Link | None], origin: str) -> str:
-    """Return two columns to paste into a spreadsheet, or an empty string if no link has a title."""
-    rows = [(escape_formula(link.title or ""), f"{origin}/{link.code}") if link else ("", "") for link in links]
-    return format_rows(rows, "\t").rstrip() if any(title for title, _ in rows) else ""
-
-
 async def _form(text: str = "", error: str = "", *, added_tags: str | None = None) -> Response:
     return await render(
         "import.html", text=text, error=error, added_tags=added_tags, max_bytes=_MAX_TABLE_BYTES, advice=ADVICE
@@ -431,7 +316,7 @@ async def _form(text: str = "", error: str = "", *, added_tags: str | None = Non
 
 
 async def _progress_page(
-    table: LinkTable, state: _Import, problem: Unavailable | None = None, *, only_valid: bool
+    table: LinkTable, state: ImportState, problem: Unavailable | None = None, *, only_valid: bool
 ) -> Response:
     """Show the progress, with a form that the browser submits to create the next part."""
     delay = problem.retry_after_seconds if isinstance(problem, TooManyRequests) else _RETRY_SECONDS if problem else 0
@@ -449,7 +334,7 @@ async def _progress_page(
 
 async def _table_page(
     table: LinkTable,
-    state: _Import,
+    state: ImportState,
     *,
     problem: str = "",
     errors: RowErrors = RowErrors(),  # noqa: B008 (a frozen value)

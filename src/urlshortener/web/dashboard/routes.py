@@ -46,6 +46,7 @@ from urlshortener.web.dashboard.clicks import ClicksReader
 from urlshortener.web.dashboard.comparison_page import ComparisonPage
 from urlshortener.web.dashboard.group_pages import GroupPages
 from urlshortener.web.dashboard.health import HealthPage
+from urlshortener.web.dashboard.import_result import ImportResultPage
 from urlshortener.web.dashboard.imports import ImportPages
 from urlshortener.web.dashboard.keys import KeyPages
 from urlshortener.web.dashboard.language import language_route, translated
@@ -84,7 +85,7 @@ def dashboard_routes(
     pages = LinkPages(links, analytics, clicks, public_url, now)
     groups = GroupPages(links, analytics, clicks)
     changes = ChangePages(links, public_url, lists.show_failed_change, now)
-    imports = ImportPages(links, analytics, public_url)
+    imports = ImportPages(links, public_url)
     keys = KeyPages(api_keys, public_url, now)
     people_pages = PeoplePages(people, public_url)
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url)
@@ -127,7 +128,7 @@ def dashboard_routes(
         sign_in.protect(ACCOUNT, account.submit, "POST"),
         sign_in.protect(IMPORT, imports.show_form, role=Role.EDITOR),
         sign_in.protect(IMPORT, imports.submit, "POST", Role.EDITOR),
-        sign_in.protect(IMPORT_RESULT, imports.show_links, role=Role.EDITOR),
+        sign_in.protect(IMPORT_RESULT, ImportResultPage(links, analytics, public_url).show, role=Role.EDITOR),
         sign_in.protect("/ui/qr/{code:path}.{file_type}", pages.show_qr_code),
     ]
     return [static_route(), *(_with_garbage_collection(with_compression(translated(route))) for route in routes)]
