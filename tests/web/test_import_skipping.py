@@ -73,7 +73,19 @@ async def test_more_invalid_rows_than_fit_on_a_page_can_be_skipped(browser: http
     progress = await finish(browser, page)
     last = await send(browser, TableForm(progress.text).fields)
     assert "1 link cannot be created yet: row 1,003." in text_of(last)
-    assert codes_in(await browser.get((await finish(browser, last)).headers["Location"])) == ["cat"]
+    result = await browser.get((await finish(browser, last)).headers["Location"])
+    assert codes_in(result) == ["cat"]
+    assert "1,001 rows were skipped" in text_of(result)
+
+
+async def test_the_result_counts_rows_with_errors_and_existing_links_separately(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url,code\nexample.com/a,ant\nno address,\nno host,\nno domain,\nexample.com/c,")
+    for _ in range(2):  # repeating the request does not change the numbers
+        response = await finish(browser, page, corrected(page, "no host", "example.com/b"))
+        result = text_of(await browser.get(response.headers["Location"]))
+        assert "2 links created" in result
+        assert "1 link was skipped" in result and "2 rows were skipped" in result
 
 
 async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncClient) -> None:

@@ -62,6 +62,7 @@ class ImportResultPage:
             has_gaps=None in column,
             total=total,
             skipped=state.skipped,
+            dropped=state.dropped,
             origin=origin,
             address=request.url.path,
             shown=_SHOWN_LINKS,

@@ -11,7 +11,7 @@ from urlshortener.links.link import Link
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.import_table import LinkTable
 
-_ID = re.compile("([0-9a-f]{16})(?:-([0-9]{1,6})-([0-9]{1,6})(?:-([0-9]{1,6}))?)?")
+_ID = re.compile("[0-9a-f]{16}((-[0-9]{1,6}){2,4})?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,19 +22,21 @@ class ImportState:
     done: int = 0  # the number of rows in earlier parts
     failed: int = 0  # how many of them had errors; they have been moved to the end of the table
     skipped: int = 0  # how many of them had a link that already existed
+    dropped: int = 0  # how many of them had errors that the user chose not to correct
 
     @classmethod
     def parse(cls, text: str) -> "ImportState":
         """Read the result of `str`. Raises NotFound."""
-        match = _ID.fullmatch(text)
-        if match is None:
+        if not _ID.fullmatch(text):
             raise NotFound(Message("There is no such table."))
-        return cls(match[1], *(int(number or 0) for number in match.groups()[1:]))
+        import_id, *counts = text.split("-")
+        return cls(import_id, *map(int, counts))
 
     def __str__(self) -> str:
-        if self.skipped:  # otherwise, use the shorter forms, which the previous version can also read
-            return f"{self.id}-{self.done}-{self.failed}-{self.skipped}"
-        return f"{self.id}-{self.done}-{self.failed}" if self.done else self.id
+        """Return the shortest form, so that the previous version can usually read it during an upgrade."""
+        counts = self.done, self.failed, self.skipped, self.dropped
+        length = 4 if self.dropped else 3 if self.skipped else 2 if self.done else 0
+        return "-".join([self.id, *map(str, counts[:length])])
 
     def pending_rows(self, table: LinkTable) -> range:
         """Return the positions of the rows that have not been submitted yet."""

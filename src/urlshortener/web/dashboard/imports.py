@@ -224,14 +224,18 @@ class ImportPages:
         has_result = has_links or skipped  # otherwise, skipping the errors would leave nothing to show
         to_correct = sorted(each for each in invalid if not has_result or table.checksum(each) not in checksums_to_skip)
         failed = [*range(len(pending), len(table.rows)), *to_correct]
+        state = dataclasses.replace(state, skipped=skipped, dropped=state.dropped + len(invalid) - len(to_correct))
         if any(any(table.rows[position]) for position in later):
             rest = await asyncio.to_thread(table.only, [*later, *failed])
-            return await _progress_page(rest, ImportState(state.id, done, len(failed), skipped), only_valid=only_valid)
+            state = dataclasses.replace(state, done=done, failed=len(failed))
+            return await _progress_page(rest, state, only_valid=only_valid)
         if not failed:
-            return redirect(f"{IMPORT}/{dataclasses.replace(state, skipped=skipped)}")
+            return redirect(f"{IMPORT}/{state}")
         rest = await asyncio.to_thread(table.only, failed)
-        # Keep the id, so that the result also lists the links that were created so far.
-        state = ImportState(state.id, done, skipped=skipped) if has_links else ImportState(skipped=skipped)
+        if has_links:  # keep the id, so that the result also lists the links that were created so far
+            state = dataclasses.replace(state, done=done, failed=0)
+        else:
+            state = ImportState(skipped=skipped, dropped=state.dropped)
         # `_check` cannot detect KeyReused or Gone, so keep those errors.
         errors = {
             position: invalid[old_position]
