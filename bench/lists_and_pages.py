@@ -92,6 +92,8 @@ _ORDERS_AND_TOTALS = {
 }
 _SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
     "a search that matches 1 link in 4, all without clicks, most clicks": "/ui?q=unused&sort=clicks",
+    "a word that every link has, and a character that begins 256 trigrams": "/ui?q=newsletter+-",
+    "links without clicks, and a search for 60,000 links with clicks": "/ui?q=campaign&state=unclicked",
 }
 _FEW_UNCLICKED_PAGES = {
     "links without clicks, if only 1 in 1,000 has none": "/ui?state=unclicked",
@@ -246,6 +248,9 @@ def _pages(count: int) -> Mapping[str, str]:
         "two short words, 27,000 matches each and 450 together": "/ui?q=7a+3c",
         "a common word and a common short word that no link has both": "/ui?q=unused+im",
         "a common word and a common letter that never occur together": "/ui?q=unused+i",
+        "a character that begins 256 trigrams": "/ui?q=-",
+        "the same with a word that all its links have": "/ui?q=campaign+-",
+        "two characters that begin 16 trigrams, 3,900 matches": "/ui?q=-0",
         "two single letters": "/ui?q=u+i",
         "two characters that every link has, most clicks": "/ui?q=ex&sort=clicks",
         "two words that no link has both": "/ui?q=newsletter+giraffe",

@@ -13,13 +13,14 @@ from uuid import UUID
 import pytest
 import sqlalchemy as sa
 
-from tests.links.stores import NOW, draft, later, migrated_database, opened
+from tests.links.stores import NOW, draft, later, migrated_database, migrated_file, opened
 from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.database import sqlite_search
 from urlshortener.database.base import Rows, fetch_all
 from urlshortener.database.schema import links
 from urlshortener.database.search import SearchScope
+from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.links import filter_sample, sql_lists
 from urlshortener.links.filter_sample import FilterSample
 from urlshortener.links.link import Change, Link
@@ -182,6 +183,24 @@ async def test_only_the_first_page_of_a_rare_search_has_its_total(
     first = await store.page(2, None, LinkFilter("zebra"), CLICKS)
     second = await store.page(2, first.next, LinkFilter("zebra"), CLICKS)
     assert (first.total, second.total) == (5, None)
+
+
+@pytest.mark.parametrize(
+    ("search", "newest", "expanded"),
+    [("z", 199, []), ("qx", 0, []), ("old vw", 40, []), ("vw", 40, ["vw"]), ("old z", 39, ["z"])],
+    ids=["in the newest links", "rare", "excludes no links", "in many old links", "excludes many links"],
+)
+async def test_a_short_word_is_expanded_only_if_this_saves_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, search: str, newest: int, expanded: list[str]
+) -> None:
+    expand = AsyncMock(wraps=sqlite_search.SqliteSearch().expand)
+    monkeypatch.setattr(sqlite_search.SqliteSearch, "expand", expand)
+    titles = ["qx", *["old vw z", "old vw"] * 20, *["z", None] * 79, "z"]
+    async with opened(SqlLinkRepository(SqliteDatabase(await migrated_file(tmp_path)))) as store:
+        await store.add_many([draft(f"link-{n}", title=title, created_at=later(n)) for n, title in enumerate(titles)])
+        page = await store.page(1, None, LinkFilter(search, by_words=True))
+    assert [link.code for link in page.links] == [f"link-{newest}"]
+    assert [call.args[0] for call in expand.call_args_list] == expanded
 
 
 @pytest.mark.parametrize("max_trigrams", [2, 100], ids=["too many trigrams for some words", "few trigrams"])

@@ -84,12 +84,16 @@ class SqlLinkLists:
 
         If many links match, the first links of the list fill the page. Otherwise, all matches are found and sorted.
         """
-        # Expanding a short word takes time. It is only needed to read matches in order, or to combine terms.
-        expand_short_words = query.is_sorted or not query.filter.has_single_word
-        sample = await self._sample(query.filter, expand_short_words=expand_short_words)
-        query = replace(query, filter=sample.filter)
+        # Expanding a short word can be slow. It is only needed to combine terms, or to look up many matches in order.
+        sample = await self._sample(query.filter, expand_short_words=not query.filter.has_single_word)
         if _is_worth_scanning(query, sample) and (rows := await self._scan_first_links(query, sample)) is not None:
             return _Found(rows)
+        if query.is_sorted and query.filter.has_single_short_word and sample.term_shares["text"] >= RARE:
+            sample = await self._sample(query.filter)
+        return await self._look_up(replace(query, filter=sample.filter), sample)
+
+    async def _look_up(self, query: ListQuery, sample: FilterSample) -> _Found:
+        """Find the newest matches in an index. If they do not fill the page, find all matches."""
         for conditions in _searches_of_newest_links(query, sample):
             rows = await self._read_matches(query, conditions, sample, with_total=True)
             if len(rows) == query.limit:

@@ -111,6 +111,11 @@ class FilterConditions:
         return self.terms == {"text"} and len(self.selection.required_texts) == 1
 
     @property
+    def has_single_short_word(self) -> bool:
+        """Whether there is nothing to look up but one word of one or two characters."""
+        return self.has_single_word and bool(self.short_words)
+
+    @property
     def has_short_words(self) -> bool:
         """Whether words of one or two characters are looked up."""
         return bool(self.short_word or self.expansions or self.letter)
