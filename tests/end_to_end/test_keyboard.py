@@ -240,7 +240,7 @@ def test_after_an_action_the_keys_continue_from_its_row(chromium: Browser, syste
             expect(rows.nth(next_row).get_by_role("link").first).to_be_focused()
 
 
-def test_after_an_action_the_down_key_leads_from_the_search_to_the_first_row(chromium: Browser, system: System) -> None:
+def test_after_an_action_arrow_down_moves_from_the_search_to_the_first_row(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 2)
         for key in ("Escape", *"jjxd"):

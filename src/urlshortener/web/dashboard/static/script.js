@@ -405,7 +405,7 @@ document.addEventListener("htmx:afterSettle", (event) => {
     start.focus({ preventScroll: true });
     moveCaretToEnd(start);
   };
-  if (start === row) addEventListener("keydown", moveFocus, true); // a key must have the same effect during the delay
+  if (start === row) addEventListener("keydown", moveFocus, true); // a key press ends the delay
   setTimeout(() => {
     moveFocus();
     // Screen readers ignore messages that arrive with the page, so insert them again.
@@ -980,7 +980,8 @@ document.addEventListener("keydown", (event) => {
     // From the search field, do not move into an outdated list.
     ArrowDown: () => (event.target.id === "search" ? !unappliedFilters.size : isInRow || isInEmptyUrl) && goToLink(1),
     ArrowUp: () => isInRow && goToLink(-1),
-    " ": () => event.target.matches("#links .name > a") && (event.repeat || press("x")), // holding the key must not scroll the page
+    // Holding the key must not scroll the page.
+    " ": () => event.target.matches("#links .name > a") && (event.repeat || press("x")),
   };
   const isDone = actions[event.key]?.() ?? press(KEY_NAMES[event.key] ?? event.key);
   if (!isDone) return;
