@@ -66,6 +66,15 @@ async def test_a_row_can_be_skipped_or_cleared_if_all_other_links_exist(browser:
         assert "1 link was skipped" in text_of(await browser.get(response.headers["Location"]))
 
 
+async def test_an_import_with_only_existing_links_and_cleared_rows_can_be_finished(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url,code\nexample.com/a,ant\nno address,")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    cleared = await send(browser, corrected(rest, "no address", ""), check="yes")
+    result = await browser.get((await finish(browser, cleared)).headers["Location"])
+    assert "1 link was skipped" in text_of(result)
+
+
 async def test_more_invalid_rows_than_fit_on_a_page_can_be_skipped(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code\nexample.com/c,cat\n" + "no address,\n" * 1001)
     for _ in range(2):

@@ -37,7 +37,7 @@ class ImportResultPage:
         """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""
         state = ImportState.parse(request.path_params["id"])
         total = await self._links.count_created(principal, state.key_prefix)
-        if not total and not state.skipped:
+        if not total and not state.existing:
             raise NotFound(Message("These links were created more than 30 days ago, or have been deleted."))
         origin = self._public_url.of(request.scope)
         if "csv" in request.query_params:
@@ -61,8 +61,8 @@ class ImportResultPage:
             titles_and_urls=_titles_and_urls(column, origin) if total <= _SHOWN_LINKS else "",
             has_gaps=None in column,
             total=total,
+            existing=state.existing,
             skipped=state.skipped,
-            dropped=state.dropped,
             origin=origin,
             address=request.url.path,
             shown=_SHOWN_LINKS,

@@ -21,8 +21,8 @@ class ImportState:
     id: str = dataclasses.field(default_factory=lambda: secrets.token_hex(8))
     done: int = 0  # the number of rows in earlier parts
     failed: int = 0  # how many of them had errors; they have been moved to the end of the table
-    skipped: int = 0  # how many of them had a link that already existed
-    dropped: int = 0  # how many of them had errors that the user chose not to correct
+    existing: int = 0  # the number of submitted rows whose link already existed
+    skipped: int = 0  # the number of rows with errors that the user has skipped
 
     @classmethod
     def parse(cls, text: str) -> "ImportState":
@@ -34,8 +34,8 @@ class ImportState:
 
     def __str__(self) -> str:
         """Return the shortest form, so that the previous version can usually read it during an upgrade."""
-        counts = self.done, self.failed, self.skipped, self.dropped
-        length = 4 if self.dropped else 3 if self.skipped else 2 if self.done else 0
+        counts = self.done, self.failed, self.existing, self.skipped
+        length = 4 if self.skipped else 3 if self.existing else 2 if self.done else 0
         return "-".join([self.id, *map(str, counts[:length])])
 
     def pending_rows(self, table: LinkTable) -> range:

@@ -166,7 +166,7 @@ class ImportPages:
         """Create the links of a table that was checked, check it again, update titles, or return to its text."""
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
         state = ImportState.parse(_decode(texts["id"]))
-        if not (state.done or state.skipped) and not any(map(any, table.rows)):
+        if not (state.done or state.existing) and not any(map(any, table.rows)):
             raise InvalidBody(Message("The table is empty."))
         if "back" in texts:
             return await self._edit_as_text(principal, table)
@@ -191,7 +191,7 @@ class ImportPages:
             return await _table_page(table, state, problem=error.message)
 
     async def _edit_as_text(self, principal: Principal, table: LinkTable) -> Response:
-        """Show the form with the text of a table. Keep its tags, unless they were only suggested by its campaign."""
+        """Show the form with the text of a table. Keep the added tags, unless they equal the suggested tag."""
         try:
             is_suggested = table.added_tags == await self._campaign_tag(principal, table)
         except Unavailable:
@@ -220,11 +220,11 @@ class ImportPages:
         has_links = bool(await self._links.find_created(principal, state.key_prefix, 1))
         if invalid and not only_valid:
             return await self._preview(request, principal, table, state, errors, nothing_created=not has_links)
-        done, skipped = state.done + len(part), state.skipped + len(errors) - len(invalid)
-        has_result = has_links or skipped  # otherwise, skipping the errors would leave nothing to show
+        done, existing = state.done + len(part), state.existing + len(errors) - len(invalid)
+        has_result = has_links or existing  # otherwise, skipping the errors would leave nothing to show
         to_correct = sorted(each for each in invalid if not has_result or table.checksum(each) not in checksums_to_skip)
         failed = [*range(len(pending), len(table.rows)), *to_correct]
-        state = dataclasses.replace(state, skipped=skipped, dropped=state.dropped + len(invalid) - len(to_correct))
+        state = dataclasses.replace(state, existing=existing, skipped=state.skipped + len(invalid) - len(to_correct))
         if any(any(table.rows[position]) for position in later):
             rest = await asyncio.to_thread(table.only, [*later, *failed])
             state = dataclasses.replace(state, done=done, failed=len(failed))
@@ -235,7 +235,7 @@ class ImportPages:
         if has_links:  # keep the id, so that the result also lists the links that were created so far
             state = dataclasses.replace(state, done=done, failed=0)
         else:
-            state = ImportState(skipped=skipped, dropped=state.dropped)
+            state = ImportState(existing=existing, skipped=state.skipped)
         # `_check` cannot detect KeyReused or Gone, so keep those errors.
         errors = {
             position: invalid[old_position]
