@@ -249,7 +249,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "a common word and a common short word that no link has both": "/ui?q=unused+im",
         "a common word and a common letter that never occur together": "/ui?q=unused+i",
         "a character that begins 256 trigrams": "/ui?q=-",
-        "the same with a word that all its links have": "/ui?q=campaign+-",
+        "a character that begins 256 trigrams, and a word in the same links": "/ui?q=campaign+-",
         "two characters that begin 16 trigrams, 3,900 matches": "/ui?q=-0",
         "two single letters": "/ui?q=u+i",
         "two characters that every link has, most clicks": "/ui?q=ex&sort=clicks",

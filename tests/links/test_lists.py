@@ -187,19 +187,25 @@ async def test_only_the_first_page_of_a_rare_search_has_its_total(
 
 @pytest.mark.parametrize(
     ("search", "newest", "expanded"),
-    [("z", 199, []), ("qx", 0, []), ("old vw", 40, []), ("vw", 40, ["vw"]), ("old z", 39, ["z"])],
-    ids=["in the newest links", "rare", "excludes no links", "in many old links", "excludes many links"],
+    [
+        pytest.param("z", [199], [], id="in the newest links"),
+        pytest.param("qx", [], [], id="in no link"),
+        pytest.param("old vw", [40], [], id="excludes no links"),
+        pytest.param("vw", [40], ["vw"], id="in many old links"),
+        pytest.param("old z", [39], ["z"], id="excludes many links"),
+        pytest.param("old j z", [39], ["j", "z"], id="two words exclude the same links"),
+    ],
 )
 async def test_a_short_word_is_expanded_only_if_this_saves_time(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, search: str, newest: int, expanded: list[str]
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, search: str, newest: list[int], expanded: list[str]
 ) -> None:
     expand = AsyncMock(wraps=sqlite_search.SqliteSearch().expand)
     monkeypatch.setattr(sqlite_search.SqliteSearch, "expand", expand)
-    titles = ["qx", *["old vw z", "old vw"] * 20, *["z", None] * 79, "z"]
+    titles = [None, *["old vw j z", "old vw"] * 20, *["z", None] * 79, "z"]
     async with opened(SqlLinkRepository(SqliteDatabase(await migrated_file(tmp_path)))) as store:
         await store.add_many([draft(f"link-{n}", title=title, created_at=later(n)) for n, title in enumerate(titles)])
         page = await store.page(1, None, LinkFilter(search, by_words=True))
-    assert [link.code for link in page.links] == [f"link-{newest}"]
+    assert [link.code for link in page.links] == [f"link-{n}" for n in newest]
     assert [call.args[0] for call in expand.call_args_list] == expanded
 
 

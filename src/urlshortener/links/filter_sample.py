@@ -137,18 +137,19 @@ class FilterSample:
 def texts_to_expand(conditions: FilterConditions, sampled: Sequence[SampledLink]) -> Sequence[str]:
     """Choose the short words to look up together with the other terms. Return their spellings that need `expand`.
 
-    A lookup takes longer the more links have the word, and saves time only if it excludes many other links.
+    A lookup takes longer the more links have the word, and saves time only if many links would have to be checked.
     """
     shares, texts = _short_word_shares(conditions, sampled), []
     if not shares:
         return []
     for term, spellings in conditions.spellings.items():
         sampled = _with_term(sampled, term, spellings)
-    for word in sorted(shares, key=shares.__getitem__)[:_MAX_EXPANDED_WORDS]:
-        remaining = _with_term(sampled, "text", conditions.short_words[word])
-        if len(remaining) < len(sampled) and shares[word] < _LOOKUPS_PER_CHECK * len(sampled) / SAMPLE_SIZE:
-            sampled = remaining
-            texts += [text for (text,) in conditions.short_words[word] if len(text) < TRIGRAM_LENGTH]
+    words = conditions.short_words
+    selective = [word for word in shares if len(_with_term(sampled, "text", words[word])) < len(sampled)]
+    for word in sorted(selective, key=shares.__getitem__)[:_MAX_EXPANDED_WORDS]:
+        if shares[word] < _LOOKUPS_PER_CHECK * len(sampled) / SAMPLE_SIZE:
+            sampled = _with_term(sampled, "text", words[word])
+            texts += [text for (text,) in words[word] if len(text) < TRIGRAM_LENGTH]
     return texts
 
 

@@ -88,12 +88,12 @@ class SqlLinkLists:
         sample = await self._sample(query.filter, expand_short_words=not query.filter.has_single_word)
         if _is_worth_scanning(query, sample) and (rows := await self._scan_first_links(query, sample)) is not None:
             return _Found(rows)
-        if query.is_sorted and query.filter.has_single_short_word and sample.term_shares["text"] >= RARE:
+        if query.is_sorted and query.filter.has_single_short_word and sample.term_shares["text"] > 0:
             sample = await self._sample(query.filter)
         return await self._look_up(replace(query, filter=sample.filter), sample)
 
     async def _look_up(self, query: ListQuery, sample: FilterSample) -> _Found:
-        """Find the newest matches in an index. If they do not fill the page, find all matches."""
+        """Read a page with the indexes of the filter. In the default order, try the newest matches first."""
         for conditions in _searches_of_newest_links(query, sample):
             rows = await self._read_matches(query, conditions, sample, with_total=True)
             if len(rows) == query.limit:
