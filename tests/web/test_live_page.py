@@ -135,8 +135,15 @@ def test_a_link_is_recent_for_a_minute_after_its_click() -> None:
     for at, clicks in ((0, {}), (1, {"cat": 1}), (40, {"cat": 1, "dog": 2}), (62, {"cat": 1, "dog": 2})):
         recent.add(at, clicks)
     assert recent.latest() == ["dog"]
-    recent.add(1_000, {"cat": 5, "dog": 2})  # nobody had the page open, so the time of these clicks is unknown
-    assert recent.latest() == []
+    assert not recent.needs_restart(122) and recent.needs_restart(123)
+
+
+def test_the_links_of_the_first_sample_are_ordered_by_their_last_click() -> None:
+    recent, clicks = RecentLinks(), {"cat": 1, "dog": 9, "fox": 5}
+    recent.restart(100, clicks, {"cat": 2, "dog": 30, "fox": 61})
+    assert recent.latest() == ["dog", "cat"]
+    recent.add(101, {**clicks, "owl": 1})
+    assert recent.latest() == ["dog", "cat", "owl"]
 
 
 def test_a_new_click_replaces_the_link_that_was_clicked_longest_ago() -> None:
@@ -144,6 +151,19 @@ def test_a_new_click_replaces_the_link_that_was_clicked_longest_ago() -> None:
     for count in range(27):
         recent.add(count, {f"link-{number}": 100 - number for number in range(count)})
     assert recent.latest() == [f"link-{number}" for number in range(1, 26)]
+
+
+async def test_links_that_were_clicked_just_before_the_page_was_opened_are_shown(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    codes = [f"link{number}" for number in range(30)]
+    for code in [*codes, *(f"unused{number}" for number in range(5))]:
+        await shorten(browser, "https://example.com/", code=code, title=code)
+    clicked = [*codes[5:], *codes[5:], *codes[:5]]
+    times = [clock.at - timedelta(milliseconds=60 - number) for number in range(len(clicked))]
+    await stats.record([access_event(code, n, times[n], user_agent="curl/8.0") for n, code in enumerate(clicked)])
+    latest = text_of(await browser.get("/ui/live")).partition("Most clicked today")[0]
+    assert re.findall(r"/link(\d+)just now", latest) == ["4", "3", "2", "1", "0"]
 
 
 async def test_links_that_were_clicked_between_two_updates_are_sorted_by_their_last_click(

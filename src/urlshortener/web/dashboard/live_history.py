@@ -84,11 +84,19 @@ class RecentLinks:
         self._sampled_at = float("-inf")
         self._clicked_at: dict[str, float] = {}
 
+    def needs_restart(self, at: float) -> bool:
+        """Whether there is no sample from the last minute to compare a new one with."""
+        return self._sampled_at < at - SHOWN_SECONDS
+
+    def restart(self, at: float, clicks: Mapping[str, int], ages: Mapping[str, float]) -> None:
+        """Add the first sample. `ages` has the seconds since the last click on each of its links."""
+        self._clicked_at = {code: at - age for code, age in ages.items() if age <= SHOWN_SECONDS}
+        self._clicks, self._sampled_at = clicks, at
+
     def add(self, at: float, clicks: Mapping[str, int]) -> None:
         """Add a sample of today's clicks by code. `at` is in seconds."""
         since = at - SHOWN_SECONDS
-        if self._sampled_at >= since:
-            self._clicked_at |= {code: at for code, count in clicks.items() if count != self._clicks.get(code)}
+        self._clicked_at |= {code: at for code, count in clicks.items() if count != self._clicks.get(code)}
         self._clicked_at = {code: time for code, time in self._clicked_at.items() if time >= since and code in clicks}
         self._clicks, self._sampled_at = clicks, at
 

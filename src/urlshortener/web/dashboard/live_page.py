@@ -159,7 +159,7 @@ class LivePage:
         try:
             today, waiting = await self._explainer.count_today()
             by_link = await self._analytics.clicks_of_today()
-            self._recent_links.add(loop_time, by_link)
+            await self._update_recent_links(loop_time, by_link)
             most_clicked = await self._rank_without_bots(by_link)
             hours = await self._analytics.hourly_clicks_of_all_spaces()
             has_other_spaces = await self._analytics.has_other_spaces()
@@ -176,6 +176,15 @@ class LivePage:
             self._now(), today.clicks, today.bots, waiting, hours, of_yesterday, most_clicked, has_other_spaces
         )
         self._history.add(loop_time, today.clicks, waiting or 0)
+
+    async def _update_recent_links(self, loop_time: float, by_link: Mapping[str, int]) -> None:
+        """Read the times of the last clicks only when the page is opened, because there may be 1,000 links."""
+        if not self._recent_links.needs_restart(loop_time):
+            self._recent_links.add(loop_time, by_link)
+            return
+        totals, now = await self._analytics.get_many(by_link), self._now()
+        times = {code: total.last_accessed_at for code, total in totals.items() if total.last_accessed_at}
+        self._recent_links.restart(loop_time, by_link, {code: (now - at).total_seconds() for code, at in times.items()})
 
     async def _rank_without_bots(self, by_link: Mapping[str, int]) -> Mapping[str, int]:
         """Return today's clicks by people on the most clicked links. `by_link` has the clicks including bots."""
