@@ -71,7 +71,7 @@ translations: ## Add new texts of the pages to the catalogues of all languages
 	$(BIN)/python scripts/translations.py
 
 screenshots: ## Take screenshots of all pages with example data; ARGS=--serve lets you try the pages instead
-	@scripts/setup dev servers
+	@scripts/setup dev servers fonts
 	@$(BIN)/python -m scripts.screenshots $(ARGS)
 
 bench: ## Run all benchmarks, or one: make bench ARGS=redirects
