@@ -105,7 +105,10 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
 
     @router.get(".csv", response_class=Response, responses=_file("text/csv"))
     async def export_links_as_csv(request: Request, query: Annotated[LinkQuery, Depends()]) -> Response:
-        """Download all links that match, as a CSV file that can be imported again."""
+        """Download all links that match, as a CSV file that can be imported again.
+
+        The file is in UTF-8 and begins with a byte order mark, which Excel needs. In Python, read it as `utf-8-sig`.
+        """
         origin = public_url.of(request.scope)
         return await export_links(
             links, request.state.principal, query.selection, query.effective_sort, origin, read_clicks=links.clicks
