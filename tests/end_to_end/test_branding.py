@@ -53,6 +53,14 @@ def test_the_example_shows_values_before_they_are_saved(page: Page, system: Syst
     assert "Unsaved" not in visitor_page(system)
 
 
+def test_the_example_can_be_shown_in_dark_mode(page: Page) -> None:
+    page.emulate_media(color_scheme="null")  # an emulated scheme would also apply to the frame
+    card = page.frame_locator("iframe").locator(".card")
+    expect(card).to_have_css("background-color", "rgb(255, 255, 255)")
+    page.get_by_label("Dark mode").check()
+    expect(card).not_to_have_css("background-color", "rgb(255, 255, 255)")
+
+
 @pytest.mark.parametrize("kind", ["png", "svg"])
 def test_a_large_logo_is_shrunk_and_can_be_removed(page: Page, kind: str) -> None:
     logo = page.frame_locator("iframe").locator("header img")
