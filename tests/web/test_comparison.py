@@ -80,8 +80,8 @@ async def test_each_link_has_its_own_daily_clicks_without_bots(browser: httpx.As
     ("period", "days_ago", "row"),
     [
         ("period=today", 1, "/dog4 20 -80%"),
-        ("period=7d", 7, "/dog4 20 new"),  # the first half of that period has no clicks
-        ("period=30d", 30, "/dog4 20 new"),
+        ("period=7d", 7, "/dog4 20 –"),  # the first half of that period has no clicks
+        ("period=30d", 30, "/dog4 20 –"),
         ("from=2026-11-22&to=2026-11-22", 2, "/dog0 25 -100%"),
     ],
 )
@@ -119,7 +119,7 @@ async def test_the_ranking_links_to_a_comparison_with_the_previous_period(
     record = {CLICKS: 2, **Counter(quarter_hour_keys(96 * NOVEMBER_10, NOVEMBER_10, is_bot=False) * 2)}
     await archive.save(NOVEMBER_10, {"cat": record, ALL_LINKS: record})
     page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare with the previous period"))
-    assert "/dog4 0 new /cat1 2 new" in text_of(page)
+    assert "/dog4 0 new /cat1 2 –" in text_of(page)
     assert "Compare with the previous period" not in (await browser.get(f"{path}?period=today")).text
 
 
@@ -164,12 +164,12 @@ async def test_the_page_gives_each_reason_for_a_missing_trend(
 ) -> None:
     for code in ("late", "rare"):
         await create_on(browser, clock, code, date(2026, 10, 9))  # the last day of the previous period's first half
-    await archive.save(day_number(date(2026, 10, 20)), {"dog": {CLICKS: 30}, "late": {CLICKS: 25}})
+    await archive.save(day_number(date(2026, 10, 20)), {"late": {CLICKS: 25}})
     reasons = {"dog": "New links have no trend", "late": "/late (no clicks before Oct 20)", "rare": "too few clicks"}
-    for codes in (["dog"], ["late"], ["dog", "rare"], ["dog", "late", "rare"]):
+    for codes in (["late"], ["dog", "late"], ["late", "rare"], ["dog", "late", "rare"]):
         page = await browser.get("/ui/clicks/compare", params={"code": codes, "period": "30d"})
         assert [code for code, reason in reasons.items() if reason in page.text] == codes
-    assert "/dog4 30 new /late" in text_of(page) and "0 25 – /rare" in text_of(page)
+    assert "/dog4 0 new /late" in text_of(page) and "0 25 – /rare" in text_of(page)
     assert "last 7 days" not in page.text, "that period has no trend either"
 
 
@@ -177,7 +177,7 @@ async def test_a_link_is_not_new_in_a_period_before_its_creation(browser: httpx.
     assert "/cat0 2 –" in text_of(await browser.get(f"{CAT_AND_DOG}&from=2026-11-11&to=2026-11-11"))
 
 
-@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 new /cat3 0 new")])
+@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 – /cat3 0 new")])
 async def test_the_last_7_days_are_suggested_if_they_give_a_link_its_only_trend(
     browser: httpx.AsyncClient, archive: DayArchive, previous: int, row: str
 ) -> None:
@@ -186,7 +186,7 @@ async def test_the_last_7_days_are_suggested_if_they_give_a_link_its_only_trend(
     month = await browser.get(f"{CAT_AND_DOG}&period=30d")
     assert row in text_of(month)
     week = text_of(await browser.get(follow(month, "Show trends for the last 7 days")))
-    assert "/dog4 20 -80% /cat1 2 new" in week and "Show trends" not in week
+    assert "/dog4 20 -80% /cat1 2 –" in week and "Show trends" not in week
 
 
 async def test_the_legend_has_the_trend_of_each_link(browser: httpx.AsyncClient, archive: DayArchive) -> None:

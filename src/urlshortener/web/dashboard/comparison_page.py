@@ -104,13 +104,14 @@ class ComparisonPage:
     ) -> str:
         period, before = self._clicks.periods(view, is_group=True)
         shown = await self._clicks.compare(view.codes, period, before) if view.codes else None
+        without_previous = [code for code, counts in shown.previous.items() if not any(counts)] if shown else []
         part = await render_text(
             "comparison_clicks.html",
             view=view,
             shown=shown,
             suggests_week=shown and view.period == "30d" and await self._last_week_has_more_trends(view, shown),
             links=links,
-            new_codes=[code for code, link in links.items() if before and self._is_new(link, period, before)],
+            new_codes=[code for code in without_previous if before and self._is_new(links[code], period, before)],
             has_missing_links=has_missing_links,
             period=period,
             dates=format_period(period),
