@@ -436,6 +436,20 @@ def test_the_qr_code_on_the_page_of_a_link_can_be_scanned_and_printed(chromium: 
         assert read_png(picture.screenshot()).text.endswith(f"/{code}?qr")
 
 
+def test_a_single_qr_code_is_printed_large(chromium: Browser, system: System) -> None:
+    with new_page(chromium, java_script_enabled=False) as page:
+        sign_in(page, system)
+        code = shorten(page)
+        page.get_by_role("link", name="QR code").click()
+        page.get_by_text("Download in another size or colour").click()
+        expect(page.get_by_role("link", name="PNG")).to_be_hidden()  # it would ignore the chosen size
+        page.get_by_role("link", name="Print").click()
+        page.emulate_media(media="print")
+        picture = page.locator("#qr-codes svg")
+        assert read_png(picture.screenshot()).text.endswith(f"/{code}?qr")
+        assert picture.evaluate("svg => svg.clientWidth") > 10 * 96 / 2.54  # 10 cm
+
+
 def test_the_form_keeps_its_input_after_an_invalid_url(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)

@@ -390,9 +390,10 @@ def test_only_actions_that_change_the_selected_links_are_offered(chromium: Brows
         expect(rows.first.get_by_role("checkbox")).not_to_be_checked()
         rows.first.get_by_role("link").first.press("d")  # only selects the link
         expect(enable).to_be_hidden()
-        expect(page.locator("#press-again:visible")).to_have_text("Disable: press the key again to confirm.")
+        hint, code = page.locator("#press-again:visible"), rows.first.get_by_role("checkbox").get_attribute("value")
+        expect(hint).to_have_text(f"Disable (/{code}): press the key again to confirm.")
         page.keyboard.press("Delete")  # another key does not confirm
-        expect(page.locator("#press-again:visible")).to_have_text("Delete: press the key again to confirm.")
+        expect(hint).to_have_text(f"Delete (/{code}): press the key again to confirm.")
         page.keyboard.press("d")
         page.keyboard.press("d")
         page.get_by_role("link", name="Select again").click()

@@ -339,6 +339,7 @@ async def test_a_link_is_not_restored_if_it_has_changed_since_the_page_was_shown
     await links.service.delete(INTRUDER, "cat")
     page = await browser.get("/ui/activity?name=ci")
     assert "Target: https://example.com/" in text_of(page) and "This key no longer works." in page.text
+    assert "Only changes are recorded." in page.text
     await links.service.restore(INTRUDER, "cat", Change(target="https://evil.example/"), NO_HOSTS)
     await links.service.delete(INTRUDER, "cat")
     assert "The link has changed since you loaded" in (await press(browser, page, "Restore cat")).text

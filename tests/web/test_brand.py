@@ -40,7 +40,7 @@ async def brand(logo: Path, brands: BrandStore) -> Brand:
         ("/nobody", "Link not found"),
         ("/later", "This link does not work yet"),
         ("/deleted", "Link no longer available"),
-        ("/cat+", "This short link leads to"),
+        ("/cat+", "Link preview"),
     ],
 )
 async def test_pages_for_visitors_show_the_brand_and_load_no_other_files(

@@ -63,7 +63,7 @@ async def test_a_row_can_be_skipped_or_cleared_if_all_other_links_exist(browser:
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
     cleared = await send(browser, corrected(rest, "no address", ""))
     for response in (await finish(browser, page), await finish(browser, rest), cleared):
-        assert "1 link was skipped" in text_of(await browser.get(response.headers["Location"]))
+        assert "1 link already existed" in text_of(await browser.get(response.headers["Location"]))
 
 
 async def test_an_import_with_only_existing_links_and_cleared_rows_can_be_finished(browser: httpx.AsyncClient) -> None:
@@ -72,7 +72,7 @@ async def test_an_import_with_only_existing_links_and_cleared_rows_can_be_finish
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
     cleared = await send(browser, corrected(rest, "no address", ""), check="yes")
     result = await browser.get((await finish(browser, cleared)).headers["Location"])
-    assert "1 link was skipped" in text_of(result)
+    assert "1 link already existed" in text_of(result)
 
 
 async def test_more_invalid_rows_than_fit_on_a_page_can_be_skipped(browser: httpx.AsyncClient) -> None:
@@ -94,7 +94,7 @@ async def test_the_result_counts_rows_with_errors_and_existing_links_separately(
         response = await finish(browser, page, corrected(page, "no host", "example.com/b"))
         result = text_of(await browser.get(response.headers["Location"]))
         assert "2 links created" in result
-        assert "1 link was skipped" in result and "2 rows were skipped" in result
+        assert "1 link already existed" in result and "2 rows were skipped" in result
 
 
 async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncClient) -> None:

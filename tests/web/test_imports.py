@@ -102,7 +102,7 @@ async def test_an_extended_table_creates_only_its_new_links(browser: httpx.Async
     assert "Create 1 link 1 link already exists with the same code and target" in text_of(page)
     for _ in range(2):  # submitting it again gives the same result
         result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
-        assert "1 link created 1 link was skipped" in text_of(result)
+        assert "1 link created 1 link already existed" in text_of(result)
         assert codes_in(result) == ["bee"]
     assert (await links.service.get(ADMIN, "ant")).title is None
 
@@ -153,7 +153,7 @@ async def test_skipped_rows_are_not_among_the_rows_to_correct(browser: httpx.Asy
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
     assert ("code", "ant") not in TableForm(rest.text).fields
     address = (await send(browser, corrected(rest, "no address", "example.com/c"))).headers["Location"]
-    assert "2 links created 1 link was skipped" in text_of(await browser.get(address))
+    assert "2 links created 1 link already existed" in text_of(await browser.get(address))
 
 
 async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: httpx.AsyncClient) -> None:

@@ -89,7 +89,7 @@ class RecentLinks:
         return self._sampled_at < at - SHOWN_SECONDS
 
     def restart(self, at: float, clicks: Mapping[str, int], ages: Mapping[str, float]) -> None:
-        """Add the first sample. `ages` has the seconds since the last click on each of its links."""
+        """Start again with this sample. `ages` has the seconds since the last click, by code."""
         self._clicked_at = {code: at - age for code, age in ages.items() if age <= SHOWN_SECONDS}
         self._clicks, self._sampled_at = clicks, at
 

@@ -178,7 +178,7 @@ class LivePage:
         self._history.add(loop_time, today.clicks, waiting or 0)
 
     async def _update_recent_links(self, loop_time: float, by_link: Mapping[str, int]) -> None:
-        """Read the times of the last clicks only when the page is opened, because there may be 1,000 links."""
+        """Add a sample. Read the times of the last clicks only for the first one, because there may be 1,000 links."""
         if not self._recent_links.needs_restart(loop_time):
             self._recent_links.add(loop_time, by_link)
             return

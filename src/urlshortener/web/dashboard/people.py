@@ -89,7 +89,8 @@ class PeoplePages:
                 Message("You will lose your own access.")
                 if is_me
                 else Message(
-                    "This person will lose access, even if they have an invitation. Their links will keep working."
+                    "This person will be signed out and lose access, even if they have an invitation. Their links will "
+                    "keep working, and you can still see and undo their changes."
                 )
             )
             fields = {"remove": person_id, **return_fields(form)}
