@@ -92,7 +92,7 @@ _ORDERS_AND_TOTALS = {
 }
 _SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
     "a search that matches 1 link in 4, all without clicks, most clicks": "/ui?q=unused&sort=clicks",
-    "a word that every link has, and a character that begins 256 trigrams": "/ui?q=newsletter+-",
+    "links without clicks, and a character that begins 256 trigrams": "/ui?q=-&state=unclicked",
     "links without clicks, and a search for 60,000 links with clicks": "/ui?q=campaign&state=unclicked",
 }
 _FEW_UNCLICKED_PAGES = {
@@ -250,6 +250,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "a common word and a common letter that never occur together": "/ui?q=unused+i",
         "a character that begins 256 trigrams": "/ui?q=-",
         "a character that begins 256 trigrams, and a word in the same links": "/ui?q=campaign+-",
+        "a word that every link has, and a character that begins 256 trigrams": "/ui?q=newsletter+-",
         "two characters that begin 16 trigrams, 3,900 matches": "/ui?q=-0",
         "two single letters": "/ui?q=u+i",
         "two characters that every link has, most clicks": "/ui?q=ex&sort=clicks",

@@ -12,7 +12,6 @@ import sys
 from collections.abc import Sequence
 from datetime import datetime
 
-import sqlalchemy
 from sqlalchemy import ColumnElement, Select, and_, column, func, literal_column, or_, select, table, union_all
 
 from urlshortener.database.schema import SEARCHED_TEXT, links
@@ -20,19 +19,9 @@ from urlshortener.database.search import TRIGRAM_LENGTH, Expansions, Fetch, Sear
 
 _TEXTS = table("links_search", column("rowid"), column("links_search"))  # a full-text index, see migration 0010
 _TRIGRAMS = table("links_search_trigrams", column("term"), column("doc"))  # its entries, see migration 0028
+_TERMS = table("links_search_terms", column("term"))  # its distinct trigrams, see migration 0039
 _TAGS = table("links_search_tags", column("tag"), column("link"))  # see migration 0020
 
-# Skips from one trigram to the next. With DISTINCT or `>`, SQLite would read all entries of each trigram.
-_TRIGRAMS_BETWEEN = sqlalchemy.text("""
-WITH RECURSIVE found(term) AS (
-    SELECT (SELECT term FROM links_search_trigrams WHERE term BETWEEN :first AND :last ORDER BY term LIMIT 1)
-    UNION ALL
-    SELECT (
-        SELECT term FROM links_search_trigrams WHERE term BETWEEN found.term || char(1) AND :last ORDER BY term LIMIT 1
-    ) FROM found WHERE term IS NOT NULL
-)
-SELECT term FROM found WHERE term IS NOT NULL LIMIT :limit
-""")
 _MAX_TRIGRAMS = 100  # each one in a query makes it slower
 _MAX_SUFFIX = 2 * chr(sys.maxunicode)
 _NO_MATCH = '""'  # an empty phrase
@@ -58,7 +47,7 @@ class SqliteSearch:
     async def expand(self, text: str, fetch: Fetch) -> Sequence[str] | None:
         trigrams = []
         for form in _indexed_forms(text):
-            statement = _TRIGRAMS_BETWEEN.bindparams(first=form, last=form + _MAX_SUFFIX, limit=_MAX_TRIGRAMS + 1)
+            statement = select(_TERMS.c.term).where(_begins_with(_TERMS.c.term, form)).limit(_MAX_TRIGRAMS + 1)
             trigrams += [row[0] for row in await fetch(statement)]
         return trigrams if len(trigrams) <= _MAX_TRIGRAMS else None
 
@@ -87,7 +76,11 @@ def _indexed_forms(text: str) -> set[str]:
 
 
 def _with_prefix(prefix: str) -> Select[tuple[int]]:
-    return select(_TRIGRAMS.c.doc).where(_TRIGRAMS.c.term.between(prefix, prefix + _MAX_SUFFIX))
+    return select(_TRIGRAMS.c.doc).where(_begins_with(_TRIGRAMS.c.term, prefix))
+
+
+def _begins_with(term: ColumnElement[str], prefix: str) -> ColumnElement[bool]:
+    return term.between(prefix, prefix + _MAX_SUFFIX)  # with LIKE, SQLite would read the whole index
 
 
 def _query_for(texts: Sequence[str], expansions: Expansions) -> str:
