@@ -185,15 +185,20 @@ async def test_a_search_with_a_quotation_mark_skips_no_links(
         ("https://ja.example/ü/..", []),
         (f"https://example.com/{'長' * 40}-other", []),  # the same first 256 characters after escaping
         ("大阪タワー", []),
+        ("feature/login", ["query"]),
+        ("R&D 東", ["query"]),
+        ("&", ["query"]),
+        ("feature&login", []),
     ],
 )
-async def test_a_target_is_found_by_the_letters_that_were_escaped_in_it(
+async def test_a_target_is_found_by_the_characters_that_were_escaped_in_it(
     store: SqlLinkRepository, text: str, codes: list[str]
 ) -> None:
     targets = {
         "path": "https://ja.example/wiki/東京タワー",
         "host": "https://münchen.example/größe 7",
         "long": f"https://example.com/{'長' * 40}",
+        "query": "https://example.com/?utm_content=feature%2Flogin%2CR%26D%20%E6%9D%B1",
     }
     await store.add_many([draft(code, normalise_url(target)) for code, target in targets.items()])
     await store.add_many([draft("title", title="東京タワー", created_at=later(1))])

@@ -74,10 +74,11 @@ def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
 def escaped_spellings(text: str) -> list[str]:
     """Return the forms that a part of a URL may have in a normalised URL.
 
-    Non-ASCII characters and spaces are percent-encoded. A domain at the start of the text is converted too.
+    Non-ASCII characters and spaces are percent-encoded. A domain at the start of the text is converted too. In the
+    value of a query parameter, punctuation such as `/` may also be encoded.
     """
     escape = partial(quote, safe=string.punctuation)
-    spellings = [escape(text)]
+    spellings = [escape(text), quote(text, safe="")]
     if (start := _STARTS_WITH_DOMAIN.fullmatch(text)) and not start["domain"].isascii():
         with contextlib.suppress(InvalidUrl):
             spellings.append(start["scheme"] + normalise_domain(start["domain"]) + escape(start["rest"]))
