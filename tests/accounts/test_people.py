@@ -123,7 +123,7 @@ async def test_a_refused_password_changes_nothing(people: People, sessions: Sess
 async def test_a_first_password_needs_an_invitation(people: People) -> None:
     await people.invite(ADMIN, ANA.name)
     assert not await people.change_password(ANA, "", PASSWORD)
-    assert not await people.has_password(ANA)
+    assert not await people.has_password(ANA.name)
 
 
 async def test_only_one_of_several_concurrent_changes_of_a_password_succeeds(people: People) -> None:

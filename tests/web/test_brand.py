@@ -9,10 +9,12 @@ import pytest
 
 from tests.web.api import created
 from tests.web.conftest import Clock
-from tests.web.pages import text_of
+from tests.web.pages import ANA, text_of
+from urlshortener.accounts.people import People
 from urlshortener.branding.brand import Brand, contrast, logo_url
 from urlshortener.branding.store import BrandStore
 from urlshortener.errors import ConfigError, StoreUnavailable
+from urlshortener.principal import ADMIN
 from urlshortener.settings import Settings
 
 SVG = b'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 1 1"><path d="M0 0h1v1z"/></svg>'
@@ -69,6 +71,24 @@ async def test_visitors_see_what_an_admin_has_saved(browser: httpx.AsyncClient, 
     page = (await shortener.get("/nobody", headers=BROWSER)).text
     assert f'<header><img src="{logo_url(SVG)}" alt="">Müller &amp; Co</header>' in page
     assert "--accent: #0a5d3a" in page
+
+
+@pytest.mark.parametrize("path", ["/ui/sign-in", "/ui/invitation/{token}", "/ui/invitation/unknown"])
+async def test_the_pages_for_signing_in_show_the_name_and_the_logo(
+    visitor: httpx.AsyncClient, people: People, brand: Brand, path: str
+) -> None:
+    page = await visitor.get(path.format(token=await people.invite(ADMIN, ANA)))
+    assert " · Müller &amp; Co</title>" in page.text
+    assert f'src="{brand.logo}" alt="">Müller &amp; Co<' in page.text
+    assert "img-src 'self' data:;" in page.headers["Content-Security-Policy"]
+
+
+@pytest.mark.parametrize(("name", "shown"), [("", "url-shortener"), ("<Acme>", "&lt;Acme&gt;")])
+async def test_without_a_logo_the_sign_in_page_shows_our_icon(
+    browser: httpx.AsyncClient, name: str, shown: str
+) -> None:
+    await save(browser, name=name)
+    assert re.search(f"<header>.*icon.svg[^>]*>{shown}<", (await browser.get("/ui/sign-in")).text)
 
 
 async def test_activity_shows_who_has_changed_the_branding(browser: httpx.AsyncClient, clock: Clock) -> None:

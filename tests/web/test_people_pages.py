@@ -121,6 +121,14 @@ async def test_an_admin_is_told_that_an_old_password_still_works(browser: httpx.
     assert "The old password works until" in text_of(await browser.post("/ui/people", data={"reset": ANA}))
 
 
+async def test_only_a_reset_link_says_that_it_replaces_a_password(visitor: httpx.AsyncClient, people: People) -> None:
+    invitation = await people.invite(ADMIN, ANA)
+    assert "old password" not in text_of(await visitor.get(f"/ui/invitation/{invitation}"))
+    await people.accept(invitation, PASSWORD)
+    reset = await people.invite(ADMIN, ANA)
+    assert "Your old password will stop working" in text_of(await visitor.get(f"/ui/invitation/{reset}"))
+
+
 async def test_another_site_cannot_accept_an_invitation(visitor: httpx.AsyncClient, people: People) -> None:
     link = f"/ui/invitation/{await people.invite(ADMIN, ANA)}"
     response = await visitor.post(link, data={"password": PASSWORD}, headers={"Origin": "http://evil.example"})

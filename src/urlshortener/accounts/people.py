@@ -131,7 +131,7 @@ class People:
         Return False if `current` is wrong. Raises InvalidBody if the new password is too short.
         """
         _check_length(new)
-        old_hash = await self._password_hash(principal)
+        old_hash = await self._password_hash(principal.name)
         if not await is_correct(current, old_hash):
             return False
         new_hash = await hash_password(new)
@@ -149,9 +149,9 @@ class People:
 
         return await self._database.write(work)
 
-    async def has_password(self, principal: Principal) -> bool:
-        """Whether the principal is a person who has set a password."""
-        return await self._password_hash(principal) is not None
+    async def has_password(self, email: str) -> bool:
+        """Whether the person with this e-mail address exists and has set a password."""
+        return await self._password_hash(email) is not None
 
     async def check_password(self, email: str, password: str) -> VerifiedPassword | None:
         """Return the verified password, or None if the address or the password is wrong.
@@ -252,8 +252,8 @@ class People:
 
         await self._database.write(work)
 
-    async def _password_hash(self, principal: Principal) -> str | None:
-        statement = select(people.c.password_hash).where(people.c.email == principal.name)
+    async def _password_hash(self, email: str) -> str | None:
+        statement = select(people.c.password_hash).where(people.c.email == normalise_email(email))
         return await self._database.read(lambda connection: connection.scalar(statement))
 
     def _is_invitation(self, token: str) -> tuple[ColumnElement[bool], ...]:

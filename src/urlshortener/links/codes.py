@@ -69,9 +69,9 @@ def random_id() -> UUID:
 def check_new_code(code: str) -> str:
     """Return the code if it is allowed for a new link, otherwise raise InvalidCode."""
     if not _CUSTOM.fullmatch(code):
-        raise InvalidCode(Message("A code must have 3 to 64 characters. Allowed are A-Z, a-z, 0-9, - and _."))
+        raise InvalidCode(Message("The name (code) must have 3 to 64 characters: A-Z, a-z, 0-9, - or _."))
     if code.lower() in RESERVED:
-        raise InvalidCode(Message("The code %(code)s is reserved for the service. Choose another one.", code=code))
+        raise InvalidCode(Message("/%(code)s is reserved for the service. Choose another name.", code=code))
     return code
 
 

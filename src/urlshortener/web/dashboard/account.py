@@ -71,7 +71,7 @@ class AccountPage:
         shown = nlargest(_MAX_SHOWN_SESSIONS, sessions, key=lambda session: (session.is_current, session.last_used_at))
         return await render(
             "account.html",
-            has_password=await self._people.has_password(principal),
+            has_password=await self._people.has_password(principal.name),
             min_length=MIN_PASSWORD_LENGTH,
             errors=error_messages(error, ("current", "password")),
             is_saved="saved" in request.query_params and error is None,

@@ -88,7 +88,7 @@ def dashboard_routes(
     imports = ImportPages(links, public_url)
     keys = KeyPages(api_keys, public_url, now)
     people_pages = PeoplePages(people, public_url)
-    sign_in = SignIn(sessions, people, proxy_auth, auth, public_url)
+    sign_in = SignIn(sessions, people, proxy_auth, auth, public_url, brands=brands)
     live = LivePage(links, analytics, explainer, systems, now)
     account = AccountPage(people, sessions, sign_in, public_url)
     credentials = CredentialFinder(people, api_keys, account_history, now)

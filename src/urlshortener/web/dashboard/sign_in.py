@@ -11,6 +11,7 @@ from starlette.routing import Route
 from urlshortener.accounts.people import MIN_PASSWORD_LENGTH, People, normalise_email
 from urlshortener.accounts.sessions import SESSION_LIFETIME, Sessions
 from urlshortener.analytics.bots import is_bot
+from urlshortener.branding.store import BrandStore
 from urlshortener.errors import Forbidden, InvalidBody, Unauthorized, Unavailable
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
@@ -42,13 +43,21 @@ class SignIn:
     """Starts and ends sessions, and protects the other pages."""
 
     def __init__(
-        self, sessions: Sessions, people: People, proxy_auth: ProxyAuth, auth: ApiKeyAuth, public_url: PublicUrl
+        self,
+        sessions: Sessions,
+        people: People,
+        proxy_auth: ProxyAuth,
+        auth: ApiKeyAuth,
+        public_url: PublicUrl,
+        *,
+        brands: BrandStore,
     ) -> None:
         self._sessions = sessions
         self._people = people
         self._proxy_auth = proxy_auth
         self._auth = auth
         self._public_url = public_url
+        self._brands = brands
 
     def routes(self) -> list[Route]:
         """The routes for signing in and out."""
@@ -140,6 +149,7 @@ class SignIn:
         return await render(
             "sign_in.html",
             status=status,
+            brand=self._brands.current,
             next=_page_after(next_page),
             error=error,
             key_error=key_error,
@@ -185,7 +195,7 @@ class SignIn:
         email = await self._people.find_invited(token)
         try:
             if email is None or await self._people.accept(token, password) is None:
-                return await render("invalid_invitation.html", status=410)
+                return await self._invalid_invitation_page()
         except InvalidBody as error:
             return await self._invitation_page(token, error)
         return await self.start_session(request, email, password)
@@ -193,10 +203,18 @@ class SignIn:
     async def _invitation_page(self, token: str, error: InvalidBody | None = None) -> Response:
         email = await self._people.find_invited(token)
         if email is None:
-            return await render("invalid_invitation.html", status=410)
+            return await self._invalid_invitation_page()
         return await render(
-            "invitation.html", email=email, min_length=MIN_PASSWORD_LENGTH, errors=error_messages(error, ["password"])
+            "invitation.html",
+            brand=self._brands.current,
+            email=email,
+            is_reset=await self._people.has_password(email),
+            min_length=MIN_PASSWORD_LENGTH,
+            errors=error_messages(error, ["password"]),
         )
+
+    async def _invalid_invitation_page(self) -> Response:
+        return await render("invalid_invitation.html", status=410, brand=self._brands.current)
 
     async def _use_link(self, request: Request) -> Response:
         if request.method == "HEAD" or is_speculative(request.scope):  # must not use up the link

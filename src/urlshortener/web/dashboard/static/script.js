@@ -2,6 +2,13 @@
 // It is served in one file with htmx, in strict mode (see render.py).
 // Do not nest template literals: the minifier (rjsmin) does not support that.
 
+Object.assign(htmx.config, {
+  // The Content-Security-Policy forbids inline styles and `eval`.
+  includeIndicatorStyles: false, attributesToSettle: [], allowEval: false,
+  defaultSettleDelay: 0, // with a delay, htmx would ignore what is typed or clicked right after a page appears
+  historyCacheSize: 0, refreshOnHistoryMiss: true,
+});
+
 // The page contains the texts of this script in the language of the reader, see layout.html.
 const texts = () => document.getElementById("texts").dataset;
 const announce = (text) => { document.getElementById("announcement").textContent = text; };
