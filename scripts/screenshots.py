@@ -177,6 +177,7 @@ def main() -> None:
                 signal.pause()
             return
         folder = ROOT / "build" / "screenshots"
+        os.environ["FONTCONFIG_FILE"] = str(ROOT / "scripts" / "screenshot-fonts.conf")
         with sync_playwright() as playwright:
             program = shutil.which("chromium-headless-shell")
             with playwright.chromium.launch(executable_path=program, chromium_sandbox=os.geteuid() != 0) as browser:
