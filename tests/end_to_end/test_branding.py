@@ -61,6 +61,16 @@ def test_the_example_can_be_shown_in_dark_mode(page: Page) -> None:
     expect(card).not_to_have_css("background-color", "rgb(255, 255, 255)")
 
 
+def test_the_example_begins_in_the_theme_of_the_reader(page: Page) -> None:
+    expect(page.get_by_label("Dark mode")).not_to_be_checked()
+    page.emulate_media(color_scheme="dark")
+    page.reload()
+    expect(page.get_by_label("Dark mode")).to_be_checked()
+    page.get_by_role("button", name="Save").click()
+    expect(page.get_by_text("The default branding is in use.")).to_be_visible()
+    expect(page.get_by_label("Dark mode")).to_be_checked()
+
+
 @pytest.mark.parametrize("kind", ["png", "svg"])
 def test_a_large_logo_is_shrunk_and_can_be_removed(page: Page, kind: str) -> None:
     logo = page.frame_locator("iframe").locator("header img")
@@ -84,13 +94,12 @@ def test_a_damaged_image_is_refused(page: Page) -> None:
     expect(page.get_by_role("alert")).to_be_hidden()
 
 
-def test_a_small_logo_can_be_saved_without_the_example(chromium: Browser, system: System) -> None:
-    logo: FilePayload = {"name": "logo.svg", "mimeType": "image/svg+xml", "buffer": b"<svg/>"}
+def test_a_logo_can_be_saved_without_the_example(chromium: Browser, system: System) -> None:
     with new_page(chromium, has_errors=True) as page:
         sign_in(page, system)
         page.route("**/*example=410", lambda route: route.abort())
         page.goto(f"{pages_of(system)}/ui/branding")
-        page.get_by_label("Logo").set_input_files(logo)
+        page.get_by_label("Logo").set_input_files(large_image("png"))
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_label("New logo")).to_be_visible()
         page.get_by_role("button", name="Remove the branding").click()

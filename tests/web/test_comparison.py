@@ -118,9 +118,9 @@ async def test_the_ranking_links_to_a_comparison_with_the_previous_period(
 ) -> None:
     record = {CLICKS: 2, **Counter(quarter_hour_keys(96 * NOVEMBER_10, NOVEMBER_10, is_bot=False) * 2)}
     await archive.save(NOVEMBER_10, {"cat": record, ALL_LINKS: record})
-    page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare with the previous period"))
+    page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Show the trend of each link"))
     assert "/dog4 0 new /cat1 2 –" in text_of(page)
-    assert "Compare with the previous period" not in (await browser.get(f"{path}?period=today")).text
+    assert "Show the trend of each link" not in (await browser.get(f"{path}?period=today")).text
 
 
 async def test_only_the_csv_file_has_the_previous_period_for_many_links(browser: httpx.AsyncClient) -> None:
@@ -148,7 +148,7 @@ async def test_no_comparison_is_offered_if_the_previous_days_have_been_merged(
     await archive.save(day, {ALL_LINKS: {CLICKS: 1, **Counter(quarter_hour_keys(96 * day, day, is_bot=False))}})
     page = await browser.get("/ui/clicks?from=2026-10-01&to=2026-11-23")  # compared with August and September
     assert figures(page)["Previous period"] == "1" and "Most clicked links" in page.text
-    assert "Compare with the previous period" not in page.text
+    assert "Show the trend of each link" not in page.text
 
 
 async def test_the_page_says_if_the_previous_period_has_no_clicks(browser: httpx.AsyncClient) -> None:
@@ -165,11 +165,11 @@ async def test_the_page_gives_each_reason_for_a_missing_trend(
     for code in ("late", "rare"):
         await create_on(browser, clock, code, date(2026, 10, 9))  # the last day of the previous period's first half
     await archive.save(day_number(date(2026, 10, 20)), {"late": {CLICKS: 25}})
-    reasons = {"dog": "New links have no trend", "late": "/late (no clicks before Oct 20)", "rare": "too few clicks"}
+    reasons = {"dog": "New links have no trend", "late": "no clicks in the first half", "rare": "too few clicks"}
     for codes in (["late"], ["dog", "late"], ["late", "rare"], ["dog", "late", "rare"]):
         page = await browser.get("/ui/clicks/compare", params={"code": codes, "period": "30d"})
         assert [code for code, reason in reasons.items() if reason in page.text] == codes
-    assert "/dog4 0 new /late" in text_of(page) and "0 25 – /rare" in text_of(page)
+    assert "/dog4 0 new /late" in text_of(page) and "0 25 from Oct 20 /rare" in text_of(page)
     assert "last 7 days" not in page.text, "that period has no trend either"
 
 
@@ -177,7 +177,7 @@ async def test_a_link_is_not_new_in_a_period_before_its_creation(browser: httpx.
     assert "/cat0 2 –" in text_of(await browser.get(f"{CAT_AND_DOG}&from=2026-11-11&to=2026-11-11"))
 
 
-@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 – /cat3 0 new")])
+@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 from Oct 20 /cat3 0 new")])
 async def test_the_last_7_days_are_suggested_if_they_give_a_link_its_only_trend(
     browser: httpx.AsyncClient, archive: DayArchive, previous: int, row: str
 ) -> None:

@@ -13,11 +13,10 @@ async function loadedExample() {
   return frame.contentDocument?.querySelector(".card") ? frame.contentDocument : null;
 }
 
-// The image belongs to the example, because the policy of this page forbids `data:` URLs.
-async function loadImage(example, file) {
+async function loadImage(file) {
   const reader = new FileReader();
   await new Promise((resolve) => { reader.onloadend = resolve; reader.readAsDataURL(file); });
-  const image = Object.assign(example.createElement("img"), { src: reader.result, alt: "" });
+  const image = Object.assign(new Image(), { src: reader.result, alt: "" });
   await image.decode();
   return image;
 }
@@ -33,14 +32,11 @@ async function shrink(image, maxBytes, scale = Math.min(1, MAX_WIDTH / image.wid
 const chosenLogos = new WeakMap(); // by file
 const savedLogos = new WeakMap(); // by example
 
-// If the example did not load, only the service checks the file.
 async function prepareLogo(field) {
   const [chosen] = field.files;
   const { maxLogoBytes } = field.dataset;
-  const example = await loadedExample();
-  if (!example) return;
-  const content = chosen.size > maxLogoBytes ? await shrink(await loadImage(example, chosen), maxLogoBytes) : chosen;
-  const image = await loadImage(example, content);
+  const content = chosen.size > maxLogoBytes ? await shrink(await loadImage(chosen), maxLogoBytes) : chosen;
+  const image = await loadImage(content);
   if (field.files[0] !== chosen) return;
   const transfer = new DataTransfer();
   transfer.items.add(new File([content], chosen.name, { type: content.type }));
@@ -81,9 +77,15 @@ document.addEventListener("input", ({ target }) => {
   if (target === picker || target === color) showColor().catch(() => {}); else showNameAndLogo();
 });
 
-// After an error, the form contains values that were not saved.
+function useReaderTheme() {
+  const checkbox = document.getElementById("dark-example");
+  if (checkbox) checkbox.checked = matchMedia("(prefers-color-scheme: dark)").matches;
+}
+
+useReaderTheme();
 document.addEventListener("htmx:afterSettle", () => {
-  if (!document.querySelector("#brand .error")) return;
+  useReaderTheme();
+  if (!document.querySelector("#brand .error")) return; // after an error, the form has values that were not saved
   showNameAndLogo();
   showColor().catch(() => {});
 });
