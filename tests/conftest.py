@@ -22,7 +22,7 @@ from tests.local_servers.redis import Redis, RedisSentinel
 from tests.local_servers.server import ServerMissing
 
 # Let pytest show the values of failed assertions in shared modules too.
-pytest.register_assert_rewrite("tests.analytics", "tests.end_to_end", "tests.events", "tests.web")
+pytest.register_assert_rewrite("tests.analytics", "tests.end_to_end", "tests.events", "tests.links", "tests.web")
 
 
 def pytest_configure() -> None:

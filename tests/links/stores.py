@@ -1,7 +1,7 @@
 """Creates link repositories on SQLite and PostgreSQL, and drafts to add to them."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -17,9 +17,11 @@ from urlshortener.database import postgresql, sqlite
 from urlshortener.database.base import ChangeListener, Database, fetch_all
 from urlshortener.database.postgresql import PostgresqlDatabase
 from urlshortener.database.postgresql_connect import Servers
+from urlshortener.database.schema import idempotency_keys
 from urlshortener.database.sqlite import SqliteDatabase
+from urlshortener.errors import OutcomeUnknown, StoreUnavailable
 from urlshortener.links import codes
-from urlshortener.links.link import Draft
+from urlshortener.links.link import Draft, Link
 from urlshortener.links.sql_repository import SqlLinkRepository
 
 NOW = datetime(2026, 11, 23, 10, 0, 0, 123456, tzinfo=UTC)
@@ -130,3 +132,39 @@ async def read(database: Database, statement: sa.Executable) -> set[tuple[Any, .
 
 async def write(database: Database, statement: sa.Executable) -> None:
     await database.write(lambda connection: connection.execute(statement))
+
+
+async def add(store: SqlLinkRepository, new: Draft) -> Link:
+    (answer,) = await store.add_many([new])
+    assert isinstance(answer, Link)
+    return answer
+
+
+async def keys_in(connections: Database) -> set[str]:
+    async def work(connection: Any) -> set[str]:
+        return set((await connection.execute(sa.select(idempotency_keys.c.key))).scalars())
+
+    return await connections.read(work)
+
+
+async def touched(connections: Database, table: sa.Table) -> Any:
+    async def work(connection: Any) -> Any:
+        return (await connection.execute(sa.select(table.c.touched_at))).scalar_one()
+
+    return await connections.read(work)
+
+
+async def migrated(database: str, *hosts: Postgresql) -> Servers:
+    address = servers(database, *hosts)
+    await postgresql.migrate(address)
+    return address
+
+
+async def retry_outages(ask: Callable[[], Awaitable[Any]], seconds: float = 15) -> Any:
+    """Retry during an outage, and return the result. Other errors are raised at once."""
+    async with asyncio.timeout(seconds):
+        while True:
+            try:
+                return await ask()
+            except (StoreUnavailable, OutcomeUnknown):
+                await asyncio.sleep(0.05)
