@@ -1,4 +1,7 @@
-"""LinkService: the rules for links that API and dashboard share. tests/web/test_links_api.py tests invalid requests."""
+"""LinkService: the rules for links that API and dashboard share.
+
+tests/web/test_links_api_validation.py tests invalid requests.
+"""
 
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace
