@@ -7,10 +7,12 @@ from datetime import datetime, timedelta
 from random import Random
 from typing import Any
 
+import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.undo import COLLEAGUE, EVIL, GOOD, INTRUDER, NO_HOSTS, create
+from tests.web.pages import found, text_of
+from tests.web.undo import COLLEAGUE, EVIL, GOOD, INTRUDER, NO_HOSTS, confirm, create, live_links, preview
 from urlshortener.errors import InvalidRequest
 from urlshortener.links.bulk_undo import BulkUndo, UndoScope
 from urlshortener.links.link import NO_CHANGE, Change, Link
@@ -140,3 +142,63 @@ async def test_the_undo_repairs_or_lists_every_hijacked_link_and_keeps_legitimat
 
     await undo_all(links.service, clock, intruders, since)
     assert await links.service.get_many(ADMIN, CODES) == after, "another undo changes nothing"
+
+
+async def act_at_random(links: Links, clock: Clock, author: Principal, codes: Sequence[str], dice: Random) -> None:
+    for _ in range(20):
+        code = dice.choice(codes)
+        changes = [
+            Change(target=dice.choice([GOOD, f"{EVIL}1", f"{EVIL}2"])),
+            Change(tags=tuple(dice.sample("abc", 2)), title=dice.choice(["Dog", None])),
+            Change(enabled=dice.random() < 0.5, expired_url=dice.choice([EVIL, None])),
+            Change(expires_at=dice.choice([clock() + timedelta(days=5), None]), starts_at=clock()),
+        ]
+        await links.service.restore(author, code, NO_CHANGE, NO_HOSTS)
+        await links.service.update(author, code, dice.choice(changes), NO_HOSTS)
+        if dice.random() < 0.3:
+            await links.service.delete(author, code)
+        clock.advance(seconds=dice.choice([0, 1]))
+    clock.advance(minutes=1)
+
+
+@pytest.mark.parametrize("author", [INTRUDER, ADMIN], ids=["somebody else", "the admin who undoes them"])
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.slow
+async def test_any_sequence_of_actions_can_be_undone_in_parts(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, author: Principal, seed: int
+) -> None:
+    dice, codes = Random(seed), [f"link{number}" for number in range(5)]
+    await create(links, clock, *codes)
+    await links.service.delete(ADMIN, codes[0])
+    await links.service.update(ADMIN, codes[1], Change(expires_at=clock() + timedelta(days=9), title="Cat"), NO_HOSTS)
+    clock.advance(minutes=1)
+    parts = []
+    for _ in range(2):
+        parts.append((author.name, clock(), await live_links(links, *codes)))
+        if not parts[1:]:
+            await links.service.create(author, NewLink(EVIL, "new"), NO_HOSTS)
+        await act_at_random(links, clock, author, [*codes, "new"], dice)
+
+    for name, since, before in reversed(parts):
+        await confirm(browser, await preview(browser, since, name))
+        assert await live_links(links, *codes) == before
+    await confirm(browser, await preview(browser, since, name))
+    assert await live_links(links, *codes) == before
+    assert "new" not in await found(browser, state="active")
+
+
+@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.slow
+async def test_with_two_keys_and_undone_undos_a_hijacked_link_is_repaired_or_listed(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, seed: int
+) -> None:
+    dice, codes, names = Random(seed), [f"link{number}" for number in range(10)], [INTRUDER.name, "key second"]
+    since = await create(links, clock, *codes)
+    for _ in range(50):
+        author, url = replace(INTRUDER, name=dice.choice(names)), EVIL + dice.choice("123")
+        await links.service.update(author, dice.choice(codes), Change(url), NO_HOSTS)
+    for name in dice.choices([*names, "undo by admin"], k=4):
+        await confirm(browser, await preview(browser, since, name))
+    results = [text_of(await confirm(browser, await preview(browser, since, name))) for name in names * 2]
+    for code, link in (await live_links(links, *codes)).items():
+        assert link.target == GOOD or code in "".join(results[-2:])

@@ -2,12 +2,14 @@
 
 import html
 import re
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
 
 import httpx
 
 from tests.web.conftest import Clock, Links
+from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
@@ -38,3 +40,13 @@ async def confirm(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Res
             data.setdefault(name, []).append(html.unescape(value))
         page = await browser.post(html.unescape(form[1]), data=data, follow_redirects=True)
     return page
+
+
+async def live_links(links: Links, *codes: str) -> Mapping[str, Link]:
+    """Return the links that are not deleted, without the fields that every change updates."""
+    by_code = await links.service.get_many(ADMIN, codes)
+    return {
+        code: replace(link, version=1, updated_at=link.created_at)
+        for code, link in by_code.items()
+        if not link.is_deleted
+    }
