@@ -21,6 +21,7 @@ from pydantic.warnings import UnsupportedFieldAttributeWarning
 from starlette.types import ASGIApp
 
 from tests.analytics.accesses import access
+from tests.web.pages import shorten
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.history import AccountHistory
 from urlshortener.accounts.people import People
@@ -401,3 +402,15 @@ async def browser(visitor: httpx.AsyncClient) -> httpx.AsyncClient:
     response = await visitor.post("/ui/sign-in", data={"key": API_KEY})
     assert response.status_code == 303
     return visitor
+
+
+@pytest.fixture
+async def campaign(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> httpx.AsyncClient:
+    """Three links, of which `cat` and `dog` have the tag `spring sale`. Each was followed daily for nine days."""
+    for code, tags in {"cat": "spring sale", "dog": "pets, spring sale", "fox": ""}.items():
+        await shorten(browser, "https://example.com/", code=code, tags=tags, title=f"The {code}")
+    codes = ["cat", "dog", "dog", "fox", "fox", "fox"]
+    for day in range(9):
+        at = clock.at - timedelta(days=day, hours=1)
+        await stats.record([access_event(code, 10 * day + n, at) for n, code in enumerate(codes)])
+    return browser

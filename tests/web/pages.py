@@ -11,6 +11,7 @@ from urlshortener.principal import ADMIN, Role
 
 PASSWORD = "correct horse"
 ANA = "ana@example.org"
+REFRESH = {"HX-Request": "true"}
 
 
 async def shorten(browser: httpx.AsyncClient, url: str, **fields: str) -> httpx.Response:

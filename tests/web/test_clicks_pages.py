@@ -1,4 +1,4 @@
-"""The clicks on all links and on the links with a tag, and the refreshes of open pages."""
+"""The pages that show clicks: periods, graphs, filters, rankings and refreshes."""
 
 import asyncio
 import csv
@@ -6,104 +6,18 @@ import html
 import io
 import re
 from datetime import UTC, date, datetime, timedelta
-from pathlib import Path
 
 import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, RETENTION, Clock, access_event
-from tests.web.pages import figures, follow, hidden_fields, shorten, text_of
-from urlshortener.analytics import link_groups
+from tests.web.pages import REFRESH, figures, follow, shorten, text_of
 from urlshortener.analytics.access_record import day_number
-from urlshortener.analytics.day_archive import DayArchive, Retention
-from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
-from urlshortener.analytics.link_clicks import LinkClicks
+from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.repository import LinkCounts, LinkStats
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
-from urlshortener.database.sqlite import SqliteDatabase
-from urlshortener.links import sql_tags
-from urlshortener.web.dashboard import click_tables, clicks, clicks_view, group_pages
-
-REFRESH = {"HX-Request": "true"}
-
-
-@pytest.fixture
-async def campaign(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> httpx.AsyncClient:
-    """Three links, of which `cat` and `dog` have the tag `spring sale`. Each was followed daily for nine days."""
-    for code, tags in {"cat": "spring sale", "dog": "pets, spring sale", "fox": ""}.items():
-        await shorten(browser, "https://example.com/", code=code, tags=tags, title=f"The {code}")
-    codes = ["cat", "dog", "dog", "fox", "fox", "fox"]
-    for day in range(9):
-        at = clock.at - timedelta(days=day, hours=1)
-        await stats.record([access_event(code, 10 * day + n, at) for n, code in enumerate(codes)])
-    return browser
-
-
-async def test_the_page_of_a_tag_adds_up_the_clicks_on_its_links(campaign: httpx.AsyncClient) -> None:
-    page = await campaign.get("/ui/tags/spring%20sale?period=7d")
-    assert "2 links" in text_of(page)
-    assert figures(page) == {
-        "Clicks by people": "21",
-        "Previous period": "6",
-        "Bots (not included)": "0",
-        "All time": "27",
-        "Last click": "today, 09:00",
-    }
-    links = re.findall(r'href="/ui/links/(\w+)\?period=7d">.*?"hint"> ([^<]*).*?<td>(\d+)', page.text)
-    assert links == [("dog", "The dog", "14"), ("cat", "The cat", "7")]
-    today = figures(await campaign.get("/ui/tags/spring%20sale?period=today"))
-    assert (today["Clicks by people"], today["Previous period"]) == ("3", "3")
-    unknown = await campaign.get("/ui/tags/unknown")
-    assert (unknown.status_code, follow(unknown, "All tags")) == (404, "/ui/tags")
-    assert "It may have been renamed or deleted." in text_of(unknown)
-
-
-async def test_the_list_of_tags_leads_to_their_clicks_and_to_renaming(campaign: httpx.AsyncClient) -> None:
-    tag_page = await campaign.get(follow(await campaign.get("/ui/tags?period=30d"), "spring sale"))
-    assert figures(tag_page)["Clicks by people"] == "27"
-    [action] = re.findall('<form class="actions" method="post" action="([^"]+)"', tag_page.text)
-    question = await campaign.post(action, data={**hidden_fields(tag_page), "action": "rename_tag", "tag": "Easter"})
-    assert follow(question, "Cancel") == "/ui/tags/spring%20sale?period=30d"
-    renamed = await campaign.post(action, data=hidden_fields(question), follow_redirects=True)
-    assert renamed.url.path == "/ui/tags/easter" and "Renamed the tag on 2 links." in text_of(renamed)
-    assert figures(renamed)["Clicks by people"] == "27"
-    assert "easter 2 links 0 pets 1 link 0 Edit About these numbers" in text_of(await campaign.get("/ui/tags"))
-
-
-async def test_deleting_a_tag_on_its_page_leads_to_the_remaining_tags(campaign: httpx.AsyncClient) -> None:
-    form = {**hidden_fields(await campaign.get("/ui/tags/pets")), "action": "delete_tag"}
-    question = await campaign.post("/ui/change?tag=pets", data=form)
-    page = await campaign.post("/ui/change?tag=pets", data=hidden_fields(question), follow_redirects=True)
-    assert page.url.path == "/ui/tags" and "Deleted the tag from 1 link." in text_of(page)
-    assert "spring sale" in page.text and "pets" not in page.text
-
-
-async def test_the_list_of_tags_says_if_a_tag_has_no_numbers(
-    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    page = text_of(await campaign.get("/ui/tags"))
-    assert "pets 1 link 0 spring sale 2 links 0" in page and "left out" not in page  # no totals are saved yet
-    monkeypatch.setattr(sql_tags, "_MAX_LINKS_PER_TAG", 1)
-    page = text_of(await campaign.get("/ui/tags"))
-    assert "spring sale – –" in page and "numbers are left out" in page
-
-
-async def test_the_list_of_tags_has_pages(browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    def names(page: httpx.Response) -> list[str]:
-        return [html.unescape(name) for name in re.findall('"row"><a [^>]*href="/ui/tags/[^"]+">([^<]+)', page.text)]
-
-    assert "No link has a tag yet." in text_of(await browser.get("/ui/tags"))
-    monkeypatch.setattr(group_pages, "_TAGS_ON_A_PAGE", 2)
-    await shorten(browser, "https://example.com/", tags="a, b, c&d #1, 福袋")
-    first = await browser.get("/ui/tags")
-    second = await browser.get(follow(first, "More tags"))
-    assert (names(first), names(second)) == (["a", "b"], ["c&d #1", "福袋"])
-    assert "More tags" not in second.text
-    assert names(await browser.get(follow(second, "7 days"))) == names(second)
-    assert names(await browser.get(follow(second, "First page"))) == names(first)
-    assert names(await browser.get("/ui/tags?start=+B")) == ["b", "c&d #1"]
-    assert "There are no tags from “龍” onwards." in text_of(await browser.get("/ui/tags?start=龍"))
-    assert names(await browser.get("/ui/tags?start=a,%00%ff")) == ["b", "c&d #1"]
+from urlshortener.web.dashboard import clicks, clicks_view
 
 
 async def test_a_filtered_page_shows_no_tables_that_the_filter_does_not_apply_to(campaign: httpx.AsyncClient) -> None:
@@ -143,69 +57,6 @@ async def test_a_most_clicked_link_without_a_title_is_shown_with_its_target(
     assert f"/cat mail · example.com/{'long' * 8}lon..." in text_of(await browser.get("/ui/clicks"))
 
 
-async def test_the_period_is_kept_while_tags_are_compared(campaign: httpx.AsyncClient) -> None:
-    first = await campaign.get("/ui/tags/pets?from=2026-11-20&to=2026-11-22")
-    tags = await campaign.get(follow(first, "All tags"))
-    assert figures(await campaign.get(follow(tags, "spring sale")))["Clicks by people"] == "9"
-
-
-async def test_the_list_of_tags_loads_the_clicks_of_a_period(
-    campaign: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    await stats.record([access_event("cat", 500 + n, clock.at - timedelta(days=10)) for n in range(36)])
-    tags = await campaign.get("/ui/tags")
-    urls = re.findall('hx-get="([^"]+)"', (await campaign.get(follow(tags, "7 days"))).text)
-    pets, sale = [(await campaign.get(html.unescape(url), headers=REFRESH)).text for url in urls]
-    assert ">14</data>" in pets and ">previously 4<" in pets  # too few earlier clicks for a percentage
-    assert ">21</data>" in sale and ">-50%<" in sale and 'width="50%"' in sale
-    monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
-    assert ">at least " in (await campaign.get(html.unescape(urls[1]))).text
-
-
-async def download_tags(browser: httpx.AsyncClient, query: str) -> list[str]:
-    """Return the lines of the file that the list of tags offers."""
-    file = await browser.get(follow(await browser.get(f"/ui/tags?{query}"), "Download[a-z ]* CSV"))
-    return file.content.decode("utf-8-sig").splitlines()
-
-
-@pytest.mark.parametrize(
-    ("query", "lines"),
-    [
-        ("", ["tag,links,clicks", "pets,1,0", "spring sale,2,0"]),  # no totals are saved yet
-        ("period=7d&sort=clicks", ["tag,links,clicks,previous_clicks", "spring sale,2,21,6", "pets,1,14,4"]),
-        ("from=2026-11-20&to=2026-11-22&start=s", ["tag,links,clicks,previous_clicks", "spring sale,2,9,9"]),
-    ],
-)
-async def test_the_list_of_tags_can_be_downloaded(campaign: httpx.AsyncClient, query: str, lines: list[str]) -> None:
-    assert await download_tags(campaign, query) == lines
-
-
-@pytest.mark.parametrize("query", ["", "period=7d"])
-async def test_the_download_of_tags_marks_incomplete_numbers(
-    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, query: str
-) -> None:
-    monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
-    monkeypatch.setattr(sql_tags, "_MAX_LINKS_PER_TAG", 1)
-    heading, pets, sale = [line.rpartition(",")[2] for line in await download_tags(campaign, query)]
-    assert heading == "note" and sale and not pets
-
-
-@pytest.mark.parametrize("query", ["from=2026-03-01&to=2026-03-05", "period=12m"])
-async def test_the_list_of_tags_shows_30_days_instead_of_older_ones(campaign: httpx.AsyncClient, query: str) -> None:
-    all_links = await campaign.get(f"/ui/clicks?{query}")
-    tags = await campaign.get(follow(all_links, "Clicks by tag or campaign"))
-    assert "Oct 25 – Nov 23, 2026" in text_of(tags)
-    assert "a more recent period is shown" in tags.text
-
-
-async def test_an_old_bookmark_of_a_tag_shows_a_recent_period(campaign: httpx.AsyncClient) -> None:
-    path = "/ui/tags/pets?from=2026-03-01&to=2026-03-05"
-    text = text_of(await campaign.get(path))
-    assert "a more recent period is shown" in text and "Oct 25 – Nov 23, 2026" in text
-    assert "a more recent period is shown" not in (await campaign.get("/ui/tags/pets?period=all")).text
-    assert (await campaign.get(f"{path}&csv=clicks")).status_code == 422
-
-
 @pytest.mark.parametrize(
     ("first", "last", "is_extended"),
     [("03-05", "03-31", True), ("03-01", "03-30", True), ("03-01", "03-31", False), ("11-05", "12-31", False)],
@@ -215,16 +66,6 @@ async def test_a_page_says_if_it_has_extended_the_chosen_dates(
 ) -> None:
     page = await campaign.get(f"/ui/clicks?from=2026-{first}&to=2026-{last}")
     assert ("extended to whole months" in page.text) == is_extended
-
-
-@pytest.mark.parametrize("query", ["/pets?total=1", "/pets?csv=links", "?period=7d&csv=tags"])
-async def test_totals_and_downloads_have_a_time_limit(
-    campaign: httpx.AsyncClient, stats: SqliteAnalytics, monkeypatch: pytest.MonkeyPatch, query: str
-) -> None:
-    monkeypatch.setattr(clicks, "_MAX_SECONDS", 0.01)
-    monkeypatch.setattr(group_pages, "MAX_DOWNLOAD_SECONDS", 0.01)
-    monkeypatch.setattr(stats, "records_by_day", lambda *_: asyncio.Event().wait())
-    assert (await campaign.get(f"/ui/tags{query}")).status_code == 503
 
 
 async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.AsyncClient) -> None:
@@ -285,12 +126,6 @@ async def test_solid_lines_end_at_the_last_complete_point(campaign: httpx.AsyncC
     assert await points("period=today") == 10  # it is 10:00
 
 
-async def test_the_name_of_a_filtered_download_contains_the_filter(campaign: httpx.AsyncClient) -> None:
-    for content, name in {"clicks": "all_source_direct_clicks_", "country": "all_country_"}.items():
-        response = await campaign.get(f"/ui/clicks?source=direct&csv={content}")
-        assert f"''{name}2026" in response.headers["Content-Disposition"]
-
-
 async def test_calendar_periods_are_offered_as_dates(campaign: httpx.AsyncClient) -> None:
     page = await campaign.get("/ui/clicks?source=direct")
     assert follow(page, "Last week") == "/ui/clicks?from=2026-11-16&to=2026-11-22&source=direct"
@@ -326,13 +161,6 @@ async def test_a_month_is_compared_with_the_month_before(
     assert sum(int(row["previous_clicks"] or 0) for row in table) == days_before
 
 
-async def test_all_time_of_a_new_tag_begins_with_its_first_link(campaign: httpx.AsyncClient, clock: Clock) -> None:
-    clock.advance(days=2)
-    page = await campaign.get("/ui/tags/pets?period=all")
-    table = (await campaign.get(follow(page, "Clicks by day"))).text.split()
-    assert table[1:] == ["2026-11-23,2", "2026-11-24,0", "2026-11-25,0"]
-
-
 async def test_the_form_for_other_dates_begins_with_the_shown_period(campaign: httpx.AsyncClient) -> None:
     page = await campaign.get("/ui/clicks?period=7d")
     assert re.findall('type="date"[^>]* value="([^"]*)"', page.text) == ["2026-11-17", "2026-11-23"]
@@ -344,15 +172,6 @@ def test_calendar_periods_cross_the_new_year_and_leave_out_deleted_days() -> Non
     assert periods["Last week"] == (date(2026, 12, 21), date(2026, 12, 27))
     assert periods["Last month"] == (date(2026, 12, 1), date(2026, 12, 31))
     assert list(clicks_view.calendar_periods(date(2027, 1, 1), today)) == ["Yesterday", "This month"]
-
-
-async def test_links_and_clicks_can_be_exported_from_the_import_page(campaign: httpx.AsyncClient) -> None:
-    page = await campaign.get("/ui/import")
-    urls = {name: html.unescape(url) for name, url in re.findall(r'<h3>(.*?)</h3> <a [^>]*href="(.*?)"', page.text)}
-    links = await campaign.get(urls["All links"])
-    assert sorted(row.partition(",")[0] for row in links.text.splitlines()[1:]) == ["cat", "dog", "fox"]
-    days = await campaign.get(urls["Clicks in the last 12 months"])
-    assert sum(int(row.split(",")[1]) for row in days.text.splitlines()[1:]) == 54
 
 
 @pytest.mark.parametrize(
@@ -416,14 +235,6 @@ async def test_among_many_links_a_link_enters_the_ranking_within_a_minute(
     assert await most_clicked() == ("new", "9")
 
 
-async def test_clicks_on_a_group_of_links_can_be_filtered_and_downloaded(campaign: httpx.AsyncClient) -> None:
-    for path, clicks_today in {"/ui/clicks": "6", "/ui/tags/spring%20sale": "3"}.items():
-        page = await campaign.get(f"{path}?period=today&source=direct")
-        assert figures(page)["Clicks by people"] == clicks_today
-        table = await campaign.get(f"{path}?period=today&csv=source")
-        assert table.text.splitlines() == ["\ufeffsource,clicks", f"direct,{clicks_today}"]
-
-
 @pytest.mark.parametrize("path", ["/ui/links/cat", "/ui/clicks"])
 async def test_a_period_includes_the_clicks_that_are_too_old_for_the_graph(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, archive: DayArchive, clock: Clock, path: str
@@ -449,68 +260,6 @@ async def test_a_period_includes_the_clicks_that_are_too_old_for_the_graph(
     assert "The graph has no clicks before" not in text_of(await browser.get(path))
 
 
-async def download_by_link(browser: httpx.AsyncClient, path: str) -> list[dict[str, str]]:
-    table = await browser.get(follow(await browser.get(path), "Clicks by link[^<]*"))
-    return list(csv.DictReader(io.StringIO(table.content.decode("utf-8-sig"))))
-
-
-@pytest.mark.parametrize(
-    ("path", "codes"), [("/ui/clicks", ["fox", "dog", "cat"]), ("/ui/tags/spring%20sale", ["dog", "cat"])]
-)
-async def test_clicks_can_be_downloaded_by_link_and_day(
-    campaign: httpx.AsyncClient,
-    stats: SqliteAnalytics,
-    clock: Clock,
-    monkeypatch: pytest.MonkeyPatch,
-    path: str,
-    codes: list[str],
-) -> None:
-    monkeypatch.setattr(click_tables, "_LINKS_PER_STEP", 1)
-    await stats.record(
-        [access_event("dog", 500, clock.at, via="qr"), access_event("dog", 501, clock.at, user_agent="curl/8")]
-    )
-    path += "?from=2026-11-22&to=2026-11-23"
-    rows = await download_by_link(campaign, path)
-    assert [row["code"] for row in rows] == codes
-    dog = {"code": "dog", "title": "The dog", "url": "https://example.com/", "tags": "pets,spring sale"}
-    assert rows[-2] == {**dog, "clicks": "5", "previous_clicks": "4", "2026-11-22": "2", "2026-11-23": "3"}
-    assert str(sum(int(row["clicks"]) for row in rows)) == figures(await campaign.get(path))["Clicks by people"]
-    filtered = await download_by_link(campaign, f"{path}&source=QR+code")
-    assert filtered == [{**dog, "clicks": "1", "previous_clicks": "", "2026-11-22": "0", "2026-11-23": "1"}]
-
-
-async def test_the_download_by_link_has_a_column_for_each_merged_month(
-    campaign: httpx.AsyncClient, archive: DayArchive, clock: Clock
-) -> None:
-    for day in (date(2026, 3, 5), date(2026, 3, 9), date(2026, 10, 2)):
-        await archive.save(day_number(day), {"cat": {"8c": 20}, TOP_LINKS: {"7cat": 20}})
-    await archive.clean_up(clock.at.date(), RETENTION)
-    cat = (await download_by_link(campaign, "/ui/clicks?period=12m"))[0]
-    assert (cat["clicks"], cat["2026-03"], cat["2026-04"], cat["2026-10-02"]) == ("69", "40", "0", "20")
-
-
-async def test_the_download_by_link_has_no_formulas_and_no_details_of_deleted_links(
-    campaign: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
-) -> None:
-    await shorten(campaign, "https://example.com/", code="owl", title="=1+1", tags="@sum")
-    await stats.record([access_event("owl", 500, clock.at)])
-    await campaign.post("/ui/links/fox", data={"delete": "yes"})
-    fox, *_, owl = await download_by_link(campaign, "/ui/clicks")
-    assert (owl["title"], owl["tags"]) == ("'=1+1", "'@sum")
-    assert (fox["code"], fox["title"], fox["url"], fox["clicks"]) == ("fox", "", "", "27")
-
-
-async def test_a_page_says_if_a_tag_has_too_many_links(
-    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    assert "Only the" not in text_of(await campaign.get("/ui/tags/spring%20sale"))
-    monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
-    response = await campaign.get("/ui/tags/spring%20sale")
-    assert "More than 1 links" in text_of(response)
-    assert "Only the 1 links with the most clicks are included" in text_of(response)
-    assert figures(response)["Clicks by people"] == "18"
-
-
 @pytest.mark.parametrize("path", ["/ui/links/cat", "/ui/tags/spring%20sale", "/ui/clicks"])
 async def test_a_refresh_sends_the_clicks_only_if_they_have_changed(
     campaign: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
@@ -526,13 +275,6 @@ async def test_a_refresh_sends_the_clicks_only_if_they_have_changed(
     assert "<html" not in refreshed.text and "<form" not in refreshed.text
 
 
-async def test_a_refresh_includes_links_that_got_the_tag_after_the_page_was_opened(campaign: httpx.AsyncClient) -> None:
-    path = "/ui/tags/pets?period=today"
-    assert figures(await campaign.get(path))["Clicks by people"] == "2"
-    await campaign.post("/ui/change", data={"action": "add_tag", "tag": "pets", "code": "fox"})
-    assert figures(await campaign.get(path, headers=REFRESH))["Clicks by people"] == "5"
-
-
 async def test_a_deleted_link_among_the_most_clicked_is_marked_and_not_linked(campaign: httpx.AsyncClient) -> None:
     await campaign.post("/ui/change", data={"action": "delete", "code": "fox"})
     page = await campaign.get("/ui/clicks")
@@ -540,43 +282,9 @@ async def test_a_deleted_link_among_the_most_clicked_is_marked_and_not_linked(ca
     assert ("/ui/links/fox" in page.text, "/ui/links/dog" in page.text) == (False, True)
 
 
-async def test_the_page_of_a_tag_leads_to_its_deleted_links(campaign: httpx.AsyncClient) -> None:
-    await campaign.post("/ui/links/cat", data={"delete": "yes"})
-    deleted = await campaign.get(follow(await campaign.get("/ui/tags/spring sale"), "Search deleted links"))
-    assert 'aria-label="Restore cat"' in deleted.text
-
-
-async def test_a_tag_on_the_page_of_a_link_leads_to_the_report_of_the_tag(campaign: httpx.AsyncClient) -> None:
-    report = await campaign.get(follow(await campaign.get("/ui/links/cat"), "spring sale"))
-    assert "Tag “spring sale”" in text_of(report)
-
-
-@pytest.mark.parametrize(("content", "name"), [("links", "by_link"), ("utm_source", "by_utm_source")])
-async def test_the_name_of_a_download_says_how_clicks_are_grouped(
-    campaign: httpx.AsyncClient, content: str, name: str
-) -> None:
-    response = await campaign.get(f"/ui/clicks?period=today&csv={content}")
-    assert f"''all_clicks_{name}_2026-" in response.headers["Content-Disposition"]
-
-
-async def test_the_name_of_a_download_contains_a_japanese_tag(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", tags="春")
-    response = await browser.get("/ui/tags/春?period=today&csv=clicks")
-    assert response.headers["Content-Disposition"].startswith("attachment; filename*=UTF-8''%E6%98%A5_clicks_")
-
-
 async def test_the_form_for_other_dates_keeps_the_filter(campaign: httpx.AsyncClient) -> None:
     page = await campaign.get("/ui/clicks?period=7d&source=direct")
     assert '<input type="hidden" name="source" value="direct">' in page.text
-
-
-async def test_the_page_of_a_tag_offers_no_period_whose_days_have_been_merged(
-    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(Retention, "first_single_day", lambda _, today: today.replace(day=1))
-    page = await campaign.get("/ui/tags/pets")
-    assert figures(page)["Clicks by people"] == "14"
-    assert "period=30d" not in page.text
 
 
 async def test_pages_appear_while_the_counts_are_slow(
@@ -650,33 +358,7 @@ async def test_a_breakdown_shows_the_share_of_each_value(
     assert re.findall('data-flag="(.*?)"', (await browser.get("/ui/links/cat?period=30d")).text) == ["🇩🇪", "🇫🇷"]
 
 
-async def test_the_order_of_the_tags_is_in_the_url(campaign: httpx.AsyncClient, tmp_path: Path, clock: Clock) -> None:
-    database = SqliteDatabase(tmp_path / "links.db", is_shared=True)
-    await LinkClicks(database).save([LinkStats("cat", 5, 0, 5, clock.at), LinkStats("dog", 1, 0, 1, clock.at)])
-    await database.close()
-    by_clicks = await campaign.get(follow(await campaign.get("/ui/tags"), "Total clicks"))
-    assert re.findall('<th scope="row"><a [^>]*>([^<]+)', by_clicks.text) == ["spring sale", "pets"]
-    assert "sort=clicks" in follow(by_clicks, "7 days")
-    by_name = await campaign.get(follow(by_clicks, "Tag"))
-    assert re.findall('<th scope="row"><a [^>]*>([^<]+)', by_name.text) == ["pets", "spring sale"]
-
-
-async def test_the_list_of_tags_loads_a_total_only_if_the_stored_one_is_zero(
-    campaign: httpx.AsyncClient, tmp_path: Path, clock: Clock
-) -> None:
-    database = SqliteDatabase(tmp_path / "links.db", is_shared=True)
-    await LinkClicks(database).save([LinkStats("cat", 5, 0, 5, clock.at)])
-    await database.close()
-    [pets] = re.findall('hx-get="([^"]+)"', (await campaign.get("/ui/tags")).text)
-    assert ">18</data>" in (await campaign.get(html.unescape(pets), headers=REFRESH)).text
-
-
 async def test_the_most_clicked_links_show_their_share_of_all_clicks(campaign: httpx.AsyncClient) -> None:
     page = (await campaign.get("/ui/tags/spring%20sale?period=7d")).text
     ranking = page.partition("Most clicked links")[2].partition("</table>")[0]
     assert re.findall(r"<td>(\d+)\s*<td>(\d+)%", ranking) == [("14", "67"), ("7", "33")]
-
-
-async def test_a_tag_without_clicks_lists_its_links(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, url="https://example.com/", code="poster", tags="new")
-    assert "Most clicked links /poster example.com" in text_of(await browser.get("/ui/tags/new"))

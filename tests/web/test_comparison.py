@@ -13,7 +13,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import RETENTION, Clock, access_event
-from tests.web.pages import change, figures, follow, shorten, sign_in, text_of
+from tests.web.pages import REFRESH, change, figures, follow, shorten, sign_in, text_of
 from urlshortener.accounts.people import People
 from urlshortener.analytics.access_record import day_number, first_quarter_hour
 from urlshortener.analytics.calendar import Calendar, Period
@@ -27,7 +27,6 @@ from urlshortener.web.dashboard.comparison import MAX_LINKS_WITH_PREVIOUS, forma
 
 CAT_AND_DOG = "/ui/clicks/compare?code=cat&code=dog"
 NOVEMBER_10 = day_number(date(2026, 11, 10))
-REFRESH = {"HX-Request": "true"}
 
 
 @pytest.fixture(autouse=True)
