@@ -10,7 +10,6 @@ from collections.abc import Callable
 from pathlib import Path
 from urllib.parse import urlsplit
 
-import httpx
 import pytest
 from playwright.sync_api import Browser, Page, Route, expect
 
@@ -28,10 +27,8 @@ from tests.end_to_end.browser import (
     shorten,
     sign_in,
 )
-from tests.end_to_end.client import create_link
-from tests.end_to_end.systems import API_KEY, System
+from tests.end_to_end.systems import System
 from tests.local_servers.ports import free_port
-from tests.web.qr_reader import read_png
 
 
 def sign_in_with_link(page: Page, system: System) -> None:
@@ -124,85 +121,6 @@ def test_a_person_finds_the_links_of_a_campaign_and_shares_the_list(chromium: Br
         expect(page).to_have_url(re.compile(r"/ui\?q=example&state=active&sort=changed$"))
 
 
-def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium: Browser, system: System) -> None:
-    cells = "url\ttitle\ttags\n" + "".join(f"example.com/{n}\tFlyer {n}\tflyers\n" for n in range(40))
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.get_by_role("link", name="Create many links").click()
-        page.get_by_label("Copy the cells").fill(cells.replace("example.com/7", "no address"))
-        page.get_by_role("button", name="Preview the import").click()
-        expect(page.get_by_text("This is not a URL")).to_be_in_viewport()
-        page.get_by_label("Target URL, row 9").fill("example.com/7")
-        expect(page.locator("#errors")).to_be_hidden()
-        page.get_by_role("button", name="Create 40 links").click()
-        expect(page.get_by_role("heading", name="40 links created")).to_be_focused()
-        page.get_by_role("link", name="Print QR codes").click()
-        expect(page.get_by_role("img", name="QR code of")).to_have_count(40)
-        picture = page.get_by_role("img", name="QR code of").first
-        assert f"QR code of {read_png(picture.screenshot()).text}" == f"{picture.get_attribute('aria-label')}?qr"
-
-
-def test_an_edit_of_an_import_removes_the_numbers_of_valid_and_invalid_rows(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.get_by_role("link", name="Create many links").click()
-        page.get_by_label("Copy the cells").fill("url\nexample.com/valid\nno address\nnor this")
-        page.get_by_role("button", name="Preview the import").click()
-        expect(page.get_by_role("button", name="Skip rows with errors and create 1 link")).to_be_visible()
-        page.get_by_label("Target URL, row 3").fill("example.com/corrected")
-        expect(page.get_by_role("button", name="Skip rows with errors and create the others")).to_be_visible()
-        expect(page.locator("#errors")).to_contain_text("Errors from the last check: row 3, row 4")
-        expect(page.locator("#error-count")).to_have_text("Your changes have not been checked yet.")
-
-
-def test_an_import_is_finished_without_a_row_and_its_links_line_up(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.get_by_role("link", name="Create many links").click()
-        page.get_by_label("Copy the cells").fill("url,code\nno address,line-a\nnor this,line-b\nexample.com/c,line-c")
-        page.get_by_role("button", name="Preview the import").click()
-        page.get_by_label("Target URL, row 2").fill("example.com/a")
-        page.get_by_role("button", name="Skip rows with errors and create the others").click()
-        expect(page.get_by_text("paste them starting at row 2")).to_be_visible()
-        check_accessibility(page)
-        copied = page.get_by_role("button", name="Copy all short links").get_attribute("data-copy") or ""
-        assert [line.rpartition("/")[2] for line in copied.split("\n")] == ["line-a", "", "line-c"]
-
-
-def test_a_button_in_an_import_enters_the_suggested_code(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.get_by_role("link", name="Create many links").click()
-        page.get_by_label("Copy the cells").fill("url,code\nexample.com,Summer party")
-        page.get_by_role("button", name="Preview the import").click()
-        use = page.get_by_role("button", name="Use /summer-party")
-        expect(use).to_be_visible()
-        check_accessibility(page)
-        use.click()
-        expect(use).to_be_hidden()
-        page.keyboard.press("Enter")
-        expect(page.get_by_role("heading", name="1 link created")).to_be_visible()
-        expect(page.get_by_role("link", name="summer-party")).to_be_visible()
-
-
-def test_a_file_is_dropped_and_its_unknown_column_is_used(chromium: Browser, system: System) -> None:
-    with_file = """() => {
-        const transfer = new DataTransfer();
-        transfer.items.add(new File(["url,Store\\nexample.com,Bonn"], "links.csv"));
-        return transfer;
-    }"""
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.get_by_role("link", name="Create many links").click()
-        page.get_by_label("Copy the cells").dispatch_event("drop", {"dataTransfer": page.evaluate_handle(with_file)})
-        page.get_by_role("button", name="Preview the import").click()
-        page.get_by_label("Store").select_option(label="Title")
-        check_accessibility(page)
-        expect(page.get_by_role("progressbar")).to_be_hidden()
-        page.get_by_role("button", name="Create 1 link").click()
-        expect(page.get_by_role("listitem")).to_contain_text("Bonn")
-
-
 def test_the_live_page_shows_no_old_states_while_it_cannot_be_updated(chromium: Browser, system: System) -> None:
     with new_page(chromium, has_errors=True) as page:
         sign_in(page, system)
@@ -247,45 +165,6 @@ def test_the_technical_details_open_when_a_problem_begins_and_stay_as_the_reader
         page.unroute_all(behavior="ignoreErrors")
 
 
-def test_a_button_updates_titles_from_a_table_but_enter_does_not(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        code = shorten(page)
-        page.goto(f"{pages_of(system)}/ui/import")
-        page.locator("#table").fill(f"url,code,title\n{TARGET},{code},Spring\nhttps://example.com/new,,")
-        page.locator("form:has(#table) button").first.click()
-        title = page.get_by_label("Title, row").first
-        title.fill("Summer ")
-        page.keyboard.press("Enter")
-        expect(title).to_have_attribute("value", "Summer")  # in the new preview
-        page.get_by_role("button", name="Update 1 title").click()
-        expect(page.get_by_role("main").get_by_text("1 title was updated.")).to_be_visible()
-        page.get_by_role("button", name="Create 1 link").click()
-        expect(page.get_by_role("heading", level=1)).to_have_text("1 link created")
-        page.goto(f"{pages_of(system)}/ui/links/{code}")
-        expect(page.get_by_role("heading", level=1)).to_have_text("Summer")
-
-
-def test_choosing_a_column_updates_the_preview_of_an_import(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/import")
-        page.locator("#table").fill("url,Remark of the owner\nhttps://example.com/,For spring")
-        page.locator("form:has(#table) button").first.click()
-        column = page.get_by_label("Remark of the owner")
-        expect(column).to_be_enabled()
-        disabled: list[bool] = []
-
-        def check_while_sending(route: Route) -> None:
-            disabled.extend(each.is_disabled() for each in (column, page.get_by_role("button", name="Create 1 link")))
-            route.continue_()
-
-        page.route("**/ui/import", check_while_sending, times=1)
-        column.select_option("note")
-        expect(page.get_by_label("Note, row")).to_have_value("For spring")
-        assert disabled == [True, True]  # a choice during the request would be lost
-
-
 def test_the_live_page_can_be_paused(chromium: Browser, system: System) -> None:
     is_sent = "page => htmx.trigger(page, 'htmx:beforeRequest', {target: page})"
     with new_page(chromium) as page:
@@ -328,23 +207,6 @@ def test_the_focus_moves_to_the_heading_of_a_new_page_or_to_a_new_key(chromium: 
         expect(page.get_by_text("Copy the key now.")).to_be_focused()
 
 
-def test_the_result_of_saving_is_visible_without_scrolling(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        code = shorten(page)
-        page.get_by_role("link", name=f"Edit {code}").click()
-        expect(page.get_by_label("Target URL")).to_be_focused()
-        page.get_by_label("Target URL").fill("no address")
-        page.get_by_role("button", name="Save").click()
-        expect(page.get_by_text("This is not a URL")).to_be_in_viewport()
-        expect(page.get_by_label("Target URL")).to_be_focused()
-        page.get_by_label("Target URL").fill("example.com/other")
-        page.keyboard.press("Enter")
-        expect(page.get_by_text("Saved.")).to_be_in_viewport()
-        expect(page.get_by_label("Target URL")).to_have_value("https://example.com/other")
-        expect(page.get_by_label("Target URL")).to_be_in_viewport(ratio=1)
-
-
 def test_everything_works_without_javascript(chromium: Browser, system: System) -> None:
     with new_page(chromium, java_script_enabled=False) as page:
         sign_in(page, system)
@@ -379,85 +241,6 @@ def test_on_a_phone_the_navigation_has_one_row_and_a_menu_without_javascript(chr
         for key in ("Enter", "Tab", "Tab", "Tab", "Enter"):
             page.keyboard.press(key)
         expect(page.get_by_role("heading", name="People")).to_be_visible()
-
-
-@pytest.mark.parametrize(("has_scripts", "look"), [(False, "narrow and dark"), (True, "wide")])
-def test_the_actions_of_a_link_are_in_a_menu(chromium: Browser, system: System, has_scripts: bool, look: str) -> None:
-    with new_page(chromium, java_script_enabled=has_scripts, **LOOKS[look]) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/links/{create_link(system)}")
-        expect(page.get_by_role("button", name="Disable")).to_be_hidden()
-        page.get_by_role("button", name="More actions").click()
-        page.get_by_role("button", name="Disable").click()
-        expect(page.get_by_text("This link is disabled.")).to_be_visible()
-
-
-def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: System) -> None:
-    codes = [create_link(system) for _ in range(120)]  # more than one step
-    response = httpx.post(
-        f"{system.shortener}/api/v1/keys", json={"name": "Stolen", "role": "editor"}, headers={"X-Api-Key": API_KEY}
-    )
-    changes, key = {"codes": codes, "change": {"delete": True}}, {"X-Api-Key": response.json()["key"]}
-    httpx.post(f"{system.shortener}/api/v1/urls/changes", json=changes, headers=key).raise_for_status()
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        open_menu(page, "Administration").get_by_role("link", name="Activity").click()
-        page.get_by_label("Person, API key or link").fill("Stolen")
-        page.keyboard.press("Enter")
-        expect(page.get_by_role("heading", name="Activity of key Stolen")).to_be_visible()
-        page.get_by_text("Undo", exact=True).first.click()
-        check_accessibility(page)
-        page.get_by_role("link", name="Undo these and all their later").click()
-        for since, text in (
-            ("2999-01-01T00:00", "There is nothing to undo"),
-            ("2020-01-01T00:00", "This will be undone"),
-        ):
-            page.get_by_label("Undo their changes since").fill(since)
-            expect(page.get_by_text(text).first).to_be_visible()
-        check_accessibility(page)
-        page.get_by_role("button", name="Undo their changes since Jan 1, 2020").click()
-        expect(page.get_by_text("Undid the changes to 120 links.")).to_be_visible(timeout=30_000)
-        check_accessibility(page)
-    with httpx.Client(base_url=system.shortener, headers={"X-Api-Key": API_KEY}) as client:
-        assert {client.get(f"/api/v1/urls/{code}").status_code for code in codes} == {200}
-
-
-def test_the_qr_code_on_the_page_of_a_link_can_be_scanned_and_printed(chromium: Browser, system: System) -> None:
-    with new_page(chromium, java_script_enabled=False) as page:
-        sign_in(page, system)
-        code = shorten(page)
-        page.get_by_role("link", name="QR code").click()
-        picture = page.get_by_role("img", name="QR code")
-        assert read_png(picture.screenshot()).text.endswith(f"/{code}?qr")
-        with page.expect_download() as download:
-            page.get_by_role("link", name="PNG").click()
-        assert download.value.suggested_filename == f"{code}.png"
-        page.emulate_media(media="print")
-        assert read_png(picture.screenshot()).text.endswith(f"/{code}?qr")
-
-
-def test_a_single_qr_code_is_printed_large(chromium: Browser, system: System) -> None:
-    with new_page(chromium, java_script_enabled=False) as page:
-        sign_in(page, system)
-        code = shorten(page)
-        page.get_by_role("link", name="QR code").click()
-        page.get_by_text("Download in another size or colour").click()
-        expect(page.get_by_role("link", name="PNG")).to_be_hidden()  # it would ignore the chosen size
-        page.get_by_role("link", name="Print").click()
-        page.emulate_media(media="print")
-        picture = page.locator("#qr-codes svg")
-        assert read_png(picture.screenshot()).text.endswith(f"/{code}?qr")
-        assert picture.evaluate("svg => svg.clientWidth") > 10 * 96 / 2.54  # 10 cm
-
-
-def test_the_form_keeps_its_input_after_an_invalid_url(chromium: Browser, system: System) -> None:
-    with new_page(chromium) as page:
-        sign_in(page, system)
-        box = page.get_by_label("Shorten a link")
-        box.fill("no address")
-        page.keyboard.press("Enter")
-        expect(page.get_by_role("alert")).to_be_visible()
-        expect(box).to_have_value("no address")
 
 
 def test_an_outage_shows_an_error_and_keeps_the_page(chromium: Browser, system: System) -> None:
@@ -637,19 +420,6 @@ def test_the_printed_command_for_a_sign_in_link_works_in_another_shell(tmp_path:
         finally:
             process.terminate()
     assert link.startswith(f"http://127.0.0.1:{environment['SHORTENER_PORT']}/ui/sign-in/")
-
-
-def test_the_url_of_an_import_stays_readable_beside_all_utm_columns(chromium: Browser, system: System) -> None:
-    cells = "url,utm_source,utm_medium,utm_campaign,utm_term,utm_content\nexample.com,a,b,c,d,e"
-    with new_page(chromium, viewport={"width": 1000, "height": 800}) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/import")
-        page.get_by_role("button", name="Deutsch").click()  # its headings are the longest
-        expect(page.locator("html")).to_have_attribute("lang", "de")
-        page.locator("#table").fill(cells)
-        page.locator("form:has(#table) button").click()
-        expect(page.locator("[name=utm_content]")).to_be_in_viewport(ratio=1)
-        assert page.locator("[name=url]").evaluate("(field) => field.offsetWidth") > 180
 
 
 def test_buttons_and_fields_have_two_heights(chromium: Browser, system: System) -> None:

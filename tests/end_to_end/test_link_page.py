@@ -1,11 +1,12 @@
-"""The page of a link in a real browser (Chromium): its actions and settings."""
+"""The page of a link in a real browser (Chromium): its actions, settings and QR code."""
 
 import pytest
 from playwright.sync_api import Browser, expect
 
-from tests.end_to_end.browser import LOOKS, TARGET, check_accessibility, new_page, open_list, pages_of, sign_in
+from tests.end_to_end.browser import LOOKS, TARGET, check_accessibility, new_page, open_list, pages_of, shorten, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import WITH_KEY, System
+from tests.web.qr_reader import read_png
 
 
 def test_going_back_from_unsaved_settings_can_be_cancelled(chromium: Browser, system: System) -> None:
@@ -183,3 +184,59 @@ def test_a_link_can_be_shared_if_the_browser_supports_it(chromium: Browser, syst
         page.reload()
         page.get_by_role("button", name="Share").click()
         assert page.evaluate("window.shared") == page.get_by_role("link", name=code).get_attribute("href")
+
+
+def test_the_result_of_saving_is_visible_without_scrolling(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        code = shorten(page)
+        page.get_by_role("link", name=f"Edit {code}").click()
+        expect(page.get_by_label("Target URL")).to_be_focused()
+        page.get_by_label("Target URL").fill("no address")
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_text("This is not a URL")).to_be_in_viewport()
+        expect(page.get_by_label("Target URL")).to_be_focused()
+        page.get_by_label("Target URL").fill("example.com/other")
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("Saved.")).to_be_in_viewport()
+        expect(page.get_by_label("Target URL")).to_have_value("https://example.com/other")
+        expect(page.get_by_label("Target URL")).to_be_in_viewport(ratio=1)
+
+
+@pytest.mark.parametrize(("has_scripts", "look"), [(False, "narrow and dark"), (True, "wide")])
+def test_the_actions_of_a_link_are_in_a_menu(chromium: Browser, system: System, has_scripts: bool, look: str) -> None:
+    with new_page(chromium, java_script_enabled=has_scripts, **LOOKS[look]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{create_link(system)}")
+        expect(page.get_by_role("button", name="Disable")).to_be_hidden()
+        page.get_by_role("button", name="More actions").click()
+        page.get_by_role("button", name="Disable").click()
+        expect(page.get_by_text("This link is disabled.")).to_be_visible()
+
+
+def test_the_qr_code_on_the_page_of_a_link_can_be_scanned_and_printed(chromium: Browser, system: System) -> None:
+    with new_page(chromium, java_script_enabled=False) as page:
+        sign_in(page, system)
+        code = shorten(page)
+        page.get_by_role("link", name="QR code").click()
+        picture = page.get_by_role("img", name="QR code")
+        assert read_png(picture.screenshot()).text.endswith(f"/{code}?qr")
+        with page.expect_download() as download:
+            page.get_by_role("link", name="PNG").click()
+        assert download.value.suggested_filename == f"{code}.png"
+        page.emulate_media(media="print")
+        assert read_png(picture.screenshot()).text.endswith(f"/{code}?qr")
+
+
+def test_a_single_qr_code_is_printed_large(chromium: Browser, system: System) -> None:
+    with new_page(chromium, java_script_enabled=False) as page:
+        sign_in(page, system)
+        code = shorten(page)
+        page.get_by_role("link", name="QR code").click()
+        page.get_by_text("Download in another size or colour").click()
+        expect(page.get_by_role("link", name="PNG")).to_be_hidden()  # it would ignore the chosen size
+        page.get_by_role("link", name="Print").click()
+        page.emulate_media(media="print")
+        picture = page.locator("#qr-codes svg")
+        assert read_png(picture.screenshot()).text.endswith(f"/{code}?qr")
+        assert picture.evaluate("svg => svg.clientWidth") > 10 * 96 / 2.54  # 10 cm

@@ -1,11 +1,12 @@
 """Creating and importing links in a real browser (Chromium)."""
 
 import pytest
-from playwright.sync_api import Browser, expect
+from playwright.sync_api import Browser, Route, expect
 
-from tests.end_to_end.browser import LOOKS, TARGET, new_page, open_list, pages_of, shorten, sign_in
+from tests.end_to_end.browser import LOOKS, TARGET, check_accessibility, new_page, open_list, pages_of, shorten, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
+from tests.web.qr_reader import read_png
 
 
 @pytest.mark.parametrize("is_tagged", [True, False])
@@ -191,3 +192,144 @@ def test_a_corrected_import_shows_its_result_from_the_top(chromium: Browser, sys
         expect(page.locator(".cells .error")).to_be_hidden()
         page.get_by_role("button", name="Create 12 links").click()
         expect(page.get_by_role("heading", name="12 links created")).to_be_in_viewport()
+
+
+def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium: Browser, system: System) -> None:
+    cells = "url\ttitle\ttags\n" + "".join(f"example.com/{n}\tFlyer {n}\tflyers\n" for n in range(40))
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Create many links").click()
+        page.get_by_label("Copy the cells").fill(cells.replace("example.com/7", "no address"))
+        page.get_by_role("button", name="Preview the import").click()
+        expect(page.get_by_text("This is not a URL")).to_be_in_viewport()
+        page.get_by_label("Target URL, row 9").fill("example.com/7")
+        expect(page.locator("#errors")).to_be_hidden()
+        page.get_by_role("button", name="Create 40 links").click()
+        expect(page.get_by_role("heading", name="40 links created")).to_be_focused()
+        page.get_by_role("link", name="Print QR codes").click()
+        expect(page.get_by_role("img", name="QR code of")).to_have_count(40)
+        picture = page.get_by_role("img", name="QR code of").first
+        assert f"QR code of {read_png(picture.screenshot()).text}" == f"{picture.get_attribute('aria-label')}?qr"
+
+
+def test_an_edit_of_an_import_removes_the_numbers_of_valid_and_invalid_rows(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Create many links").click()
+        page.get_by_label("Copy the cells").fill("url\nexample.com/valid\nno address\nnor this")
+        page.get_by_role("button", name="Preview the import").click()
+        expect(page.get_by_role("button", name="Skip rows with errors and create 1 link")).to_be_visible()
+        page.get_by_label("Target URL, row 3").fill("example.com/corrected")
+        expect(page.get_by_role("button", name="Skip rows with errors and create the others")).to_be_visible()
+        expect(page.locator("#errors")).to_contain_text("Errors from the last check: row 3, row 4")
+        expect(page.locator("#error-count")).to_have_text("Your changes have not been checked yet.")
+
+
+def test_an_import_is_finished_without_a_row_and_its_links_line_up(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Create many links").click()
+        page.get_by_label("Copy the cells").fill("url,code\nno address,line-a\nnor this,line-b\nexample.com/c,line-c")
+        page.get_by_role("button", name="Preview the import").click()
+        page.get_by_label("Target URL, row 2").fill("example.com/a")
+        page.get_by_role("button", name="Skip rows with errors and create the others").click()
+        expect(page.get_by_text("paste them starting at row 2")).to_be_visible()
+        check_accessibility(page)
+        copied = page.get_by_role("button", name="Copy all short links").get_attribute("data-copy") or ""
+        assert [line.rpartition("/")[2] for line in copied.split("\n")] == ["line-a", "", "line-c"]
+
+
+def test_a_button_in_an_import_enters_the_suggested_code(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Create many links").click()
+        page.get_by_label("Copy the cells").fill("url,code\nexample.com,Summer party")
+        page.get_by_role("button", name="Preview the import").click()
+        use = page.get_by_role("button", name="Use /summer-party")
+        expect(use).to_be_visible()
+        check_accessibility(page)
+        use.click()
+        expect(use).to_be_hidden()
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("heading", name="1 link created")).to_be_visible()
+        expect(page.get_by_role("link", name="summer-party")).to_be_visible()
+
+
+def test_a_file_is_dropped_and_its_unknown_column_is_used(chromium: Browser, system: System) -> None:
+    with_file = """() => {
+        const transfer = new DataTransfer();
+        transfer.items.add(new File(["url,Store\\nexample.com,Bonn"], "links.csv"));
+        return transfer;
+    }"""
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_role("link", name="Create many links").click()
+        page.get_by_label("Copy the cells").dispatch_event("drop", {"dataTransfer": page.evaluate_handle(with_file)})
+        page.get_by_role("button", name="Preview the import").click()
+        page.get_by_label("Store").select_option(label="Title")
+        check_accessibility(page)
+        expect(page.get_by_role("progressbar")).to_be_hidden()
+        page.get_by_role("button", name="Create 1 link").click()
+        expect(page.get_by_role("listitem")).to_contain_text("Bonn")
+
+
+def test_a_button_updates_titles_from_a_table_but_enter_does_not(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        code = shorten(page)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.locator("#table").fill(f"url,code,title\n{TARGET},{code},Spring\nhttps://example.com/new,,")
+        page.locator("form:has(#table) button").first.click()
+        title = page.get_by_label("Title, row").first
+        title.fill("Summer ")
+        page.keyboard.press("Enter")
+        expect(title).to_have_attribute("value", "Summer")  # in the new preview
+        page.get_by_role("button", name="Update 1 title").click()
+        expect(page.get_by_role("main").get_by_text("1 title was updated.")).to_be_visible()
+        page.get_by_role("button", name="Create 1 link").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("1 link created")
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        expect(page.get_by_role("heading", level=1)).to_have_text("Summer")
+
+
+def test_choosing_a_column_updates_the_preview_of_an_import(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.locator("#table").fill("url,Remark of the owner\nhttps://example.com/,For spring")
+        page.locator("form:has(#table) button").first.click()
+        column = page.get_by_label("Remark of the owner")
+        expect(column).to_be_enabled()
+        disabled: list[bool] = []
+
+        def check_while_sending(route: Route) -> None:
+            disabled.extend(each.is_disabled() for each in (column, page.get_by_role("button", name="Create 1 link")))
+            route.continue_()
+
+        page.route("**/ui/import", check_while_sending, times=1)
+        column.select_option("note")
+        expect(page.get_by_label("Note, row")).to_have_value("For spring")
+        assert disabled == [True, True]  # a choice during the request would be lost
+
+
+def test_the_form_keeps_its_input_after_an_invalid_url(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        box = page.get_by_label("Shorten a link")
+        box.fill("no address")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("alert")).to_be_visible()
+        expect(box).to_have_value("no address")
+
+
+def test_the_url_of_an_import_stays_readable_beside_all_utm_columns(chromium: Browser, system: System) -> None:
+    cells = "url,utm_source,utm_medium,utm_campaign,utm_term,utm_content\nexample.com,a,b,c,d,e"
+    with new_page(chromium, viewport={"width": 1000, "height": 800}) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.get_by_role("button", name="Deutsch").click()  # its headings are the longest
+        expect(page.locator("html")).to_have_attribute("lang", "de")
+        page.locator("#table").fill(cells)
+        page.locator("form:has(#table) button").click()
+        expect(page.locator("[name=utm_content]")).to_be_in_viewport(ratio=1)
+        assert page.locator("[name=url]").evaluate("(field) => field.offsetWidth") > 180

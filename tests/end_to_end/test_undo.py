@@ -1,4 +1,4 @@
-"""Skipping links in the undo of recent activity, in a real browser (Chromium)."""
+"""Undoing recent activity and skipping links in it, in a real browser (Chromium)."""
 
 from datetime import UTC, datetime
 from urllib.parse import urlencode
@@ -7,9 +7,9 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from tests.end_to_end.browser import LOOKS, check_accessibility, new_page, pages_of, sign_in
+from tests.end_to_end.browser import LOOKS, check_accessibility, new_page, open_menu, pages_of, sign_in
 from tests.end_to_end.client import create_link
-from tests.end_to_end.systems import WITH_KEY, System
+from tests.end_to_end.systems import API_KEY, WITH_KEY, System
 
 
 def open_preview(page: Page, system: System) -> list[str]:
@@ -88,3 +88,33 @@ def test_the_focus_stays_in_its_row_after_an_action_in_the_activity(chromium: Br
         row.get_by_role("button", name=f"Disable {code}").press("Enter")
         expect(row).to_contain_text("now disabled")
         expect(row).to_be_focused()
+
+
+def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: System) -> None:
+    codes = [create_link(system) for _ in range(120)]  # more than one step
+    response = httpx.post(
+        f"{system.shortener}/api/v1/keys", json={"name": "Stolen", "role": "editor"}, headers={"X-Api-Key": API_KEY}
+    )
+    changes, key = {"codes": codes, "change": {"delete": True}}, {"X-Api-Key": response.json()["key"]}
+    httpx.post(f"{system.shortener}/api/v1/urls/changes", json=changes, headers=key).raise_for_status()
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        open_menu(page, "Administration").get_by_role("link", name="Activity").click()
+        page.get_by_label("Person, API key or link").fill("Stolen")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("heading", name="Activity of key Stolen")).to_be_visible()
+        page.get_by_text("Undo", exact=True).first.click()
+        check_accessibility(page)
+        page.get_by_role("link", name="Undo these and all their later").click()
+        for since, text in (
+            ("2999-01-01T00:00", "There is nothing to undo"),
+            ("2020-01-01T00:00", "This will be undone"),
+        ):
+            page.get_by_label("Undo their changes since").fill(since)
+            expect(page.get_by_text(text).first).to_be_visible()
+        check_accessibility(page)
+        page.get_by_role("button", name="Undo their changes since Jan 1, 2020").click()
+        expect(page.get_by_text("Undid the changes to 120 links.")).to_be_visible(timeout=30_000)
+        check_accessibility(page)
+    with httpx.Client(base_url=system.shortener, headers={"X-Api-Key": API_KEY}) as client:
+        assert {client.get(f"/api/v1/urls/{code}").status_code for code in codes} == {200}
