@@ -356,7 +356,7 @@ def test_an_action_keeps_only_edited_sections_of_the_form_open(chromium: Browser
         page.get_by_text("Subpages, parameters").click()
         page.get_by_label("Parameters added").select_option("never")
         page.get_by_role("button", name="Undo").click()
-        expect(page.get_by_text(re.compile("^Undid the change"))).to_be_visible()
+        expect(page.get_by_text(re.compile("^Enabled /"))).to_be_visible()
         expect(page.locator(".shorten [open] > summary")).to_have_text("Subpages, parameters")
         expect(page.get_by_label("Parameters added")).to_have_value("never")
 
@@ -375,7 +375,7 @@ def test_undo_enables_only_the_links_that_were_just_disabled(
             page.get_by_label(f"Select {code}").check()
         page.get_by_role("button", name="Disable").click()
         page.get_by_role("button", name="Undo").click()
-        expect(message_about(page, "Undid the change to")).to_be_visible()
+        expect(message_about(page, "Enabled")).to_be_visible()
         expect(page.get_by_role("listitem").filter(has_text=stopped)).to_contain_text("disabled")
         expect(page.get_by_role("listitem").filter(has_text=working)).not_to_contain_text("disabled")
         if has_scripts:  # the URL can be shared without the message

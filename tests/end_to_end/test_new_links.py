@@ -158,7 +158,7 @@ def test_a_suggested_name_is_accepted_with_one_click(chromium: Browser, system: 
         page.get_by_label("Shorten a link").fill("https://example.com/party")
         page.get_by_placeholder("optional name").fill("Summer Party")
         page.keyboard.press("Enter")
-        page.get_by_role("button", name="Use /summer-party").click()
+        page.get_by_role("button", name="Create /summer-party").click()
         expect(page.get_by_label("New link")).to_contain_text("/summer-party")
 
 
@@ -245,7 +245,7 @@ def test_a_button_in_an_import_enters_the_suggested_code(chromium: Browser, syst
         page.get_by_role("link", name="Create many links").click()
         page.get_by_label("Copy the cells").fill("url,code\nexample.com,Summer party")
         page.get_by_role("button", name="Preview the import").click()
-        use = page.get_by_role("button", name="Use /summer-party")
+        use = page.get_by_role("button", name="Create /summer-party")
         expect(use).to_be_visible()
         check_accessibility(page)
         use.click()

@@ -79,8 +79,8 @@ async def test_each_link_has_its_own_daily_clicks_without_bots(browser: httpx.As
     ("period", "days_ago", "row"),
     [
         ("period=today", 1, "/dog4 20 -80%"),
-        ("period=7d", 7, "/dog4 20 –"),  # the first half of that period has no clicks
-        ("period=30d", 30, "/dog4 20 –"),
+        ("period=7d", 7, "/dog4 20 from Nov 16"),  # the first half of that period has no clicks
+        ("period=30d", 30, "/dog4 20 from Oct 24"),
         ("from=2026-11-22&to=2026-11-22", 2, "/dog0 25 -100%"),
     ],
 )

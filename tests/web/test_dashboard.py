@@ -177,10 +177,10 @@ async def test_a_full_list_has_at_most_60_kb(browser: httpx.AsyncClient, archive
 @pytest.mark.parametrize(
     ("typed", "advice"),
     [
-        ("Spring Fair!", "Use /spring-fair "),
-        ("Größe & Café", "Use /grosse-cafe "),
+        ("Spring Fair!", "Create /spring-fair "),
+        ("Größe & Café", "Create /grosse-cafe "),
         ("春のセール", "3 to 64 characters"),
-        ("It’s on™", "Use /its-ontm "),
+        ("It’s on™", "Create /its-ontm "),
         ("x" * 63 + "--", "3 to 64 characters"),
         ("a!", "3 to 64 characters"),
         ("Admin", "is reserved"),
@@ -210,7 +210,7 @@ async def test_a_free_name_is_suggested_for_a_taken_one(
         await shorten(browser, "https://example.com/old", code=code)
     form = {"url": "https://example.com/new", "code": taken[0]}
     page = await browser.post("/ui", data=form)
-    assert f"already leads to https://example.com/old Use /{free} " in text_of(page)
+    assert f"already leads to https://example.com/old Create /{free} " in text_of(page)
     created = await browser.post("/ui", data={**form, "suggested_code": free})
     assert created.headers["Location"] == f"/ui?created={free}"
 

@@ -427,6 +427,7 @@ async def test_the_list_says_if_only_bots_have_followed_a_link(
         ("?id=7&utm_source=poster&a=%20#top", "?id=7&a=%20#top poster"),
         ("?utm_source=&utm_term", ""),
         ("?id=7#utm_source=mail", "?id=7#utm_source=mail"),
+        ("?utm_source=feature%2Flogin&utm_term=%2541%0A", " feature/login, %41%0A"),
         ("?utm_source=%E2%80%AEa", " %E2%80%AEa"),  # this character would reverse the text
     ],
 )

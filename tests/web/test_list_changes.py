@@ -82,7 +82,7 @@ async def test_enabling_counts_and_undoes_only_the_links_that_were_disabled(brow
     changed = await change(browser, action="enable", code=["cat1", "dog"])
     page = await browser.get(changed.headers["Location"])
     assert "Enabled /cat1. Undo" in text_of(page)
-    assert "Undid the change to /cat1." in text_of(await press_undo(browser, page))
+    assert "Disabled /cat1." in text_of(await press_undo(browser, page))
     assert {*await found(browser, state="disabled")} == {"cat1", "cat2"}
 
 

@@ -61,12 +61,20 @@ async def read(links: Links) -> list[Link]:
 async def test_each_link_gets_its_own_old_value_back(
     browser: httpx.AsyncClient, links: Links, fields: dict[str, str], names: str
 ) -> None:
+    results = {
+        "add_tag": "Removed the tag from",
+        "remove_tag": "Added the tag to",
+        "enable": "Disabled",
+        "disable": "Enabled",
+    }
     before = await read(links)
     page = await act(browser, **fields)
     assert f" {names}. Undo" in text_of(page)
     assert any(map(changed_fields, before, await read(links)))
     for _ in range(2):
-        assert f"Undid the change to {names}." in text_of(await press_undo(browser, page))
+        assert f"{results.get(fields['action'], 'Undid the change to')} {names}." in text_of(
+            await press_undo(browser, page)
+        )
         assert list(map(changed_fields, before, await read(links))) == [{}, {}]
 
 
@@ -83,7 +91,7 @@ async def test_an_added_tag_is_removed_after_it_was_renamed_or_merged(
 ) -> None:
     page = await act(browser, action="add_tag", tag="sale")
     await links.service.rename_tag(BEN, "sale", new_name)
-    assert "Undid the change to /cat, /dog." in text_of(await press_undo(browser, page))
+    assert "Removed the tag from /cat, /dog." in text_of(await press_undo(browser, page))
     assert [link.tags for link in await read(links)] == [("pets",), ()]
 
 
@@ -142,7 +150,7 @@ async def test_an_action_can_be_undone_if_its_write_was_retried_after_it_had_suc
     monkeypatch.setattr(SqlLinkRepository, "change_many", lose_the_first_response)
     page = await act(browser, action="disable")
     assert [link.version for link in await read(links)] == [3, 3]
-    assert "Undid the change to /cat, /dog." in text_of(await press_undo(browser, page))
+    assert "Enabled /cat, /dog." in text_of(await press_undo(browser, page))
 
 
 async def test_an_action_that_changes_nothing_says_so(browser: httpx.AsyncClient) -> None:
@@ -193,7 +201,7 @@ async def test_an_invalid_version_changes_nothing(browser: httpx.AsyncClient, li
     before = await read(links)
     response = await browser.post("/ui/change", data={"undo_action": "disable", "undo": version}, follow_redirects=True)
     assert response.status_code == 200
-    assert "Undid" not in text_of(response)
+    assert "Enabled" not in text_of(response)
     assert await read(links) == before
 
 

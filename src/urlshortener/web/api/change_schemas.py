@@ -71,8 +71,8 @@ class ChangeRequest(RequestBody):
         TextItems,
         Field(min_length=1, max_length=MAX_CHANGED_LINKS, description="The codes of the links.", examples=[["cat"]]),
     ] = OMITTED
-    filter: LinkSelection = OMITTED
-    change: LinksChange
+    filter: Annotated[LinkSelection, Field(description="Selects the links, instead of codes.")] = OMITTED
+    change: Annotated[LinksChange, Field(description="What to do with the links.")]
     dry_run: Annotated[bool, Field(description="Whether to count the links without changing them.")] = False
     cursor: Annotated[str, Field(description="The next_cursor of the previous response.")] = OMITTED
 

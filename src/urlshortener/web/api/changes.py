@@ -22,6 +22,8 @@ def changes_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
     async def change_links(request: Request, body: ChangeRequest) -> ChangeResult:
         """Change or delete many links, up to 1,000 with each request.
 
+        For example, `{"filter": {"tag": "preview"}, "change": {"delete": true}}` deletes all links with a tag.
+
         If the response has a next_cursor, repeat the request with this value as cursor. If a request fails, it can
         safely be repeated.
         """

@@ -88,6 +88,8 @@ _UNDO_RESULTS = {
     "undo_incomplete": Message("Undid only a part of the change to %(links)s. Check its settings."),
     "undo_failed": Message("Could not undo the change to %(links)s."),
 }
+# After these actions have been undone, the list reports the opposite action.
+_OPPOSITES = {"add_tag": "remove_tag", "remove_tag": "add_tag", "enable": "disable", "disable": "enable"}
 _RESULTS = {action: result for action, (_, result) in _ACTIONS.items()} | _UNDO_RESULTS
 _ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
 
@@ -234,7 +236,10 @@ class ChangePages:
     async def _undo(self, request: Request, principal: Principal, undo: Undo) -> Response:
         """Undo the preceding action. If that fails for some links, the list names them, and offers to select them."""
         failed = await apply_undo(self._links, principal, undo, self._public_url.own_hosts(request.scope))
-        result = "undo" if not failed else "undo_failed" if len(failed) == len(undo.versions) else "undo_partly_failed"
+        if failed:
+            result = "undo_failed" if len(failed) == len(undo.versions) else "undo_partly_failed"
+        else:
+            result = _OPPOSITES.get(undo.action, "undo")
         codes = failed or list(undo.versions)
         return redirect(self._view(request).url_of(HOME, done=result, count=len(codes), changed=codes))
 

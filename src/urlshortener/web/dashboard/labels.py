@@ -17,6 +17,7 @@ from urlshortener.principal import Role
 from urlshortener.web.translation import country_name, translate
 
 _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8
+_ENCODED_ASCII = re.compile("%(?!7F)[2-7][0-9A-F]", re.IGNORECASE)  # without control characters
 _USUAL_PREFIX = re.compile(r"^https://(?:www\.(?=[\w-]+\.\w))?")  # `www.com` keeps its first part
 _ADDRESS = re.compile(r"((?:\w+://)?+[^/?#]+)(/[^?#]{4,})(/[^?#]{11}.*)")  # host, directory, rest
 _MAX_LENGTH_ON_PHONE = 28  # longer addresses are shortened on phones
@@ -105,11 +106,16 @@ def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[s
     """
     url = _USUAL_PREFIX.sub("", url)
     utm = raw_utm_parameters(url)
-    address = replace_parameters(url, utm, ())
-    parameters = (part.replace("%20", " ").partition("=") for parts in utm.values() for part in parts)
+    address = readable_url(replace_parameters(url, utm, ()))
+    parameters = (part.partition("=") for parts in utm.values() for part in parts)
+    values = [(name, _readable_value(value)) for name, _, value in parameters if value]
     shown = {*shown_tags, *address.partition("?")[0].split("/")}
-    values = [value for name, _, value in parameters if value and (name == "utm_source" or value not in shown)]
-    return readable_url(address), list(map(readable_url, values))
+    return address, [value for name, value in values if name == "utm_source" or value not in shown]
+
+
+def _readable_value(value: str) -> str:
+    """Like `readable_url`, but also decode spaces and punctuation. A value is shown apart from its address."""
+    return _ENCODED_ASCII.sub(lambda match: unquote(match[0]), readable_url(value))
 
 
 def split_address(address: str) -> tuple[str, str, str]:
