@@ -186,6 +186,7 @@ async def test_a_search_with_a_quotation_mark_skips_no_links(
         (f"https://example.com/{'長' * 40}-other", []),  # the same first 256 characters after escaping
         ("大阪タワー", []),
         ("feature/login", ["query"]),
+        ("utm_content=feature/login", ["query"]),
         ("R&D 東", ["query"]),
         ("&", ["query"]),
         ("feature&login", []),

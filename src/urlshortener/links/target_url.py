@@ -75,10 +75,11 @@ def escaped_spellings(text: str) -> list[str]:
     """Return the forms that a part of a URL may have in a normalised URL.
 
     Non-ASCII characters and spaces are percent-encoded. A domain at the start of the text is converted too. In the
-    value of a query parameter, punctuation such as `/` may also be encoded.
+    value of a query parameter, punctuation such as `/` may also be encoded. `=` is kept, so that the text can
+    begin with the name of the parameter.
     """
     escape = partial(quote, safe=string.punctuation)
-    spellings = [escape(text), quote(text, safe="")]
+    spellings = [escape(text), quote(text, safe="=")]
     if (start := _STARTS_WITH_DOMAIN.fullmatch(text)) and not start["domain"].isascii():
         with contextlib.suppress(InvalidUrl):
             spellings.append(start["scheme"] + normalise_domain(start["domain"]) + escape(start["rest"]))
