@@ -81,6 +81,7 @@ PAGES = {
     "no-match": "/ui?q=giraffe",
     "link": "/ui/links/pricing",
     "link-explained": "/ui/links/pricing?why=1",
+    "link-filtered": "/ui/links/pricing?country=DE",
     "link-without-clicks": "/ui/links/poster",
     **{f"link-{tab}": f"/ui/links/webinar-newsletter?tab={tab}" for tab in ("settings", "qr", "history")},
     "tag": "/ui/tags/webinar",

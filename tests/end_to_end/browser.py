@@ -116,3 +116,10 @@ def open_list(page: Page, system: System, links: int) -> Any:
     page.goto(f"{pages_of(system)}/ui")
     expect(page.get_by_label("Shorten a link")).to_be_focused()  # autofocus may come after the load event
     return page.get_by_label("Links", exact=True).get_by_role("listitem")
+
+
+def open_all_details(page: Page) -> None:
+    """Open all folded sections, including those that usually close each other."""
+    page.evaluate(
+        "for (const each of document.querySelectorAll('details')) Object.assign(each, {name: '', open: true})"
+    )

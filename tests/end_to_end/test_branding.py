@@ -84,6 +84,16 @@ def test_a_large_logo_is_shrunk_and_can_be_removed(page: Page, kind: str) -> Non
     expect(logo).to_have_js_property("height", 48)
 
 
+def test_a_logo_without_a_size_is_visible_on_the_sign_in_page(page: Page, system: System) -> None:
+    content = b'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 100 40"/>'
+    page.get_by_label("Logo").set_input_files({"name": "logo.svg", "mimeType": "image/svg+xml", "buffer": content})
+    page.get_by_role("button", name="Save").click()
+    expect(page.get_by_text("Saved.")).to_be_visible()
+    page.goto(f"{pages_of(system)}/ui/sign-in")
+    box = page.get_by_role("img", name="Logo").bounding_box()
+    assert box and box["width"] > 2 * box["height"] > 50
+
+
 def test_a_damaged_image_is_refused(page: Page) -> None:
     damaged: FilePayload = {"name": "logo.png", "mimeType": "image/png", "buffer": b"\x89PNG\r\n\x1a\n"}
     page.get_by_label("Logo").set_input_files(damaged)

@@ -7,7 +7,16 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
 from playwright.sync_api import Browser, Dialog, Page, expect
 
-from tests.end_to_end.browser import LOOKS, click, clicks_by_people, new_page, open_menu, pages_of, sign_in
+from tests.end_to_end.browser import (
+    LOOKS,
+    click,
+    clicks_by_people,
+    new_page,
+    open_all_details,
+    open_menu,
+    pages_of,
+    sign_in,
+)
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import WITH_KEY, System
 
@@ -256,6 +265,17 @@ def test_an_update_does_not_scroll_the_page(chromium: Browser, system: System) -
         assert page.evaluate("scrollY") == 450
 
 
+def test_sharing_and_downloads_are_not_open_together(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    click(system, code)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        open_clicks(page, system, f"/ui/links/{code}?period=7d", 1)
+        for panel in ("Share view", "Download"):
+            page.get_by_text(panel, exact=True).click()
+            expect(page.locator(".tools [open] > summary")).to_have_text([panel])
+
+
 def test_the_link_to_a_view_can_be_copied(chromium: Browser, system: System) -> None:
     with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
         sign_in(page, system)
@@ -455,7 +475,7 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
             sign_in(page, system)
             for path in pages:
                 page.goto(pages_of(system) + path)
-                page.evaluate("for (const each of document.querySelectorAll('details')) each.open = true")
+                open_all_details(page)
                 found = Axe().run(page)
                 assert found.violations_count == 0, found.generate_report()
                 assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{page.url} is too wide"

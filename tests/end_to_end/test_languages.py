@@ -3,7 +3,7 @@
 import pytest
 from playwright.sync_api import Browser, expect
 
-from tests.end_to_end.browser import LOOKS, new_page, pages_of, shorten, sign_in
+from tests.end_to_end.browser import LOOKS, new_page, open_all_details, pages_of, shorten, sign_in
 from tests.end_to_end.systems import System
 
 
@@ -17,7 +17,7 @@ def test_german_and_japanese_pages_fit_on_a_phone(chromium: Browser, system: Sys
             expect(page.locator("html")).to_have_attribute("lang", language)
             for path in ("/sign-in", "/import", "/keys", "/people", f"/links/{code}?why=1", ""):
                 page.goto(f"{pages_of(system)}/ui{path}")
-                page.evaluate("for (const each of document.querySelectorAll('details')) each.open = true")
+                open_all_details(page)
                 assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), (language, path)
             page.locator("[data-copy]").click()
             expect(page.locator("[data-copy]")).to_have_text(copied)

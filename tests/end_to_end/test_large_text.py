@@ -7,10 +7,8 @@ import pytest
 from playwright.sync_api import Browser
 
 from scripts.screenshots import PAGES, PUBLIC_URL, start_with_examples
-from tests.end_to_end.browser import new_page
+from tests.end_to_end.browser import new_page, open_all_details
 from tests.end_to_end.systems import API_KEY, Process
-
-OPEN_DETAILS = "isOpen => document.querySelectorAll('details').forEach(details => { details.open ||= isOpen; })"
 
 
 @pytest.fixture(scope="module")
@@ -31,7 +29,8 @@ def test_no_page_is_wider_than_the_screen(chromium: Browser, url: str, locale: s
             assert page.url == url + path
             assert page.evaluate("getComputedStyle(document.documentElement).fontSize") == "32px"
             for is_open in (False, True):
-                page.evaluate(OPEN_DETAILS, is_open)
+                if is_open:
+                    open_all_details(page)
                 if excess := page.evaluate("document.documentElement.scrollWidth - innerWidth"):
                     too_wide[name, is_open] = excess
         assert not too_wide

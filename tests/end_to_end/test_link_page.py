@@ -24,6 +24,18 @@ def test_going_back_from_unsaved_settings_can_be_cancelled(chromium: Browser, sy
         expect(page.get_by_label("Shorten a link")).to_have_value("")
 
 
+def test_the_hint_for_escape_appears_only_if_this_key_goes_back(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        open_list(page, system, 1).first.get_by_role("link", name="Edit").click()
+        hint = page.locator(".save-bar a kbd")
+        page.get_by_label("Note").focus()
+        expect(hint).to_be_hidden()
+        page.keyboard.press("Escape")
+        expect(hint).to_be_visible()
+        page.keyboard.press("Escape")
+        expect(page.get_by_label("Shorten a link")).to_be_visible()
+
+
 def test_a_link_is_disabled_and_enabled_at_the_top_of_its_page(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("link").first.click()

@@ -245,7 +245,7 @@ def test_a_button_in_an_import_enters_the_suggested_code(chromium: Browser, syst
         page.get_by_role("link", name="Create many links").click()
         page.get_by_label("Copy the cells").fill("url,code\nexample.com,Summer party")
         page.get_by_role("button", name="Preview the import").click()
-        use = page.get_by_role("button", name="Create /summer-party")
+        use = page.get_by_role("button", name="Use /summer-party")
         expect(use).to_be_visible()
         check_accessibility(page)
         use.click()

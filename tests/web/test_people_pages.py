@@ -80,6 +80,11 @@ async def test_the_page_shows_when_somebody_was_last_active(browser: httpx.Async
     assert "signed in, last active Nov 23, 2026, 10:00" in ana and "last active" not in bo
 
 
+async def test_the_page_says_that_groups_also_give_access(browser: httpx.AsyncClient, people: People) -> None:
+    await people.invite(ADMIN, ANA)
+    assert "Also remove them from the groups" in text_of(await browser.get("/ui/people"))
+
+
 async def test_the_page_confirms_a_changed_role(browser: httpx.AsyncClient) -> None:
     page = await browser.post("/ui/people", data={"email": ANA, "role": "viewer"})
     assert "Saved." not in text_of(page)

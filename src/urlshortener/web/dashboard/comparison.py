@@ -1,7 +1,7 @@
 """Compares the clicks on several links with each other, and with the previous period."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
 
@@ -30,7 +30,7 @@ class Comparison:
     axis: TimeAxis
     current: int | None  # the position of the point that has not ended yet
     previous: Mapping[str, Sequence[int]]  # daily clicks by code; empty if they are unknown or were left out
-    late_starts: Mapping[str, str]  # by code; see `format_late_start`
+    late_starts: Collection[str]  # the codes of the links that have no trend because their clicks began too late
     is_previous_left_out: bool  # whether they are known, but there are too many links
 
     @property
@@ -83,7 +83,7 @@ async def read_comparison(
         TimeAxis(first.starts, interval, calendar.zone),
         first.position_at(calendar.now()) if period.end > calendar.today else None,
         previous,
-        {code: day for code, counts in previous.items() if (day := format_late_start(counts, before, calendar.today))},
+        {code for code, counts in previous.items() if format_late_start(counts, before, calendar.today)},
         is_large and before is not None and analytics.has_previous_clicks(before),
     )
 

@@ -39,8 +39,9 @@ class _Invitation(NamedTuple):
 class PeoplePages:
     """Lists the people. The link of a new invitation is shown only once."""
 
-    def __init__(self, people: People, public_url: PublicUrl) -> None:
+    def __init__(self, people: People, public_url: PublicUrl, *, admits_groups: bool) -> None:
         self._people = people
+        self._admits_groups = admits_groups
         self._public_url = public_url
 
     async def show(self, request: Request, principal: Principal) -> Response:
@@ -142,4 +143,5 @@ class PeoplePages:
             public_origin=self._public_url.of(request.scope),
             zone=reader_zone(request),
             roles=ROLE_DESCRIPTIONS,
+            admits_groups=self._admits_groups,
         )

@@ -31,6 +31,11 @@ class ProxyAuth:
         self._groups_header = groups_header
         self._group_roles = group_roles or {}
 
+    @property
+    def admits_groups(self) -> bool:
+        """Whether members of some groups may sign in without an invitation."""
+        return bool(self._header and self._group_roles)
+
     async def find(self, request: Request) -> Principal | None:
         """Return the person whom the proxy has signed in.
 

@@ -87,7 +87,7 @@ def dashboard_routes(
     changes = ChangePages(links, public_url, lists.show_failed_change, now)
     imports = ImportPages(links, public_url)
     keys = KeyPages(api_keys, public_url, now)
-    people_pages = PeoplePages(people, public_url)
+    people_pages = PeoplePages(people, public_url, admits_groups=proxy_auth.admits_groups)
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url, brands=brands)
     live = LivePage(links, analytics, explainer, systems, now)
     account = AccountPage(people, sessions, sign_in, public_url)
