@@ -80,7 +80,7 @@ def _with_prefix(prefix: str) -> Select[tuple[int]]:
 
 
 def _begins_with(term: ColumnElement[str], prefix: str) -> ColumnElement[bool]:
-    return term.between(prefix, prefix + _MAX_SUFFIX)  # with LIKE, SQLite would read the whole index
+    return term.between(prefix, prefix + _MAX_SUFFIX)
 
 
 def _query_for(texts: Sequence[str], expansions: Expansions) -> str:

@@ -30,7 +30,6 @@ class Comparison:
     axis: TimeAxis
     current: int | None  # the position of the point that has not ended yet
     previous: Mapping[str, Sequence[int]]  # daily clicks by code; empty if they are unknown or were left out
-    late_starts: Collection[str]  # the codes of the links that have no trend because their clicks began too late
     is_previous_left_out: bool  # whether they are known, but there are too many links
 
     @property
@@ -41,6 +40,11 @@ class Comparison:
     def changes(self) -> Mapping[str, str]:
         """The change of each link from the previous period, by code. See `format_change`."""
         return {code: format_change(self.totals[code], counts, "day") for code, counts in self.previous.items()}
+
+    @property
+    def late_starts(self) -> Collection[str]:
+        """The codes of the links that have no trend because their clicks began late in the previous period."""
+        return {code for code, counts in self.previous.items() if _starts_late(counts)}
 
     @property
     def scale(self) -> int:
@@ -83,7 +87,6 @@ async def read_comparison(
         TimeAxis(first.starts, interval, calendar.zone),
         first.position_at(calendar.now()) if period.end > calendar.today else None,
         previous,
-        {code for code, counts in previous.items() if format_late_start(counts, before, calendar.today)},
         is_large and before is not None and analytics.has_previous_clicks(before),
     )
 
@@ -108,7 +111,7 @@ def format_late_start(daily_clicks: Sequence[int], period: Period | None, today:
 
     The year is included if the day is at least a year ago.
     """
-    if period is None or sum(daily_clicks) < _MIN_FOR_PERCENT or not _starts_late(daily_clicks):
+    if period is None or not _starts_late(daily_clicks):
         return ""
     position = next(position for position, count in enumerate(daily_clicks) if count)
     day = period.start + timedelta(days=position)
@@ -121,8 +124,9 @@ def days_in_first_half(days: int) -> int:
 
 
 def _starts_late(daily_clicks: Sequence[int]) -> bool:
-    """Return whether the first half of a period has no clicks."""
-    return not any(daily_clicks[: days_in_first_half(len(daily_clicks))])
+    """Return whether a period has enough clicks for a trend, but none in its first half."""
+    first_half = daily_clicks[: days_in_first_half(len(daily_clicks))]
+    return sum(daily_clicks) >= _MIN_FOR_PERCENT and not any(first_half)
 
 
 def _interval(period: Period, first_day_with_hours: date) -> str:

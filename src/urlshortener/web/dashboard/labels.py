@@ -114,7 +114,7 @@ def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[s
 
 
 def _readable_value(value: str) -> str:
-    """Like `readable_url`, but also decode spaces and punctuation. A value is shown apart from its address."""
+    """Decode a parameter value like `readable_url`, including its spaces and punctuation."""
     return _ENCODED_ASCII.sub(lambda match: unquote(match[0]), readable_url(value))
 
 
