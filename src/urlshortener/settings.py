@@ -276,7 +276,7 @@ class Settings:
     auth_group_roles: Mapping[str, Role] = _setting("", "Roles of groups in AUTH_GROUPS_HEADER: viewer, editor or admin. They apply to people who were not invited.", "staff=editor,ops=admin", _group_roles)
     brand_name: str = _setting("", "The name of your organisation on the pages that visitors of short links see, for example if a link has expired, and on the sign-in page. Values that an admin saves on the page \"Branding\" override all three BRAND_ settings.", "Example Ltd", _brand_name)
     brand_logo: str = _setting("", "File with your logo for these pages: SVG, PNG, JPEG or WebP, at most 16 KiB.", "/etc/urlshortener/logo.svg", _logo)
-    brand_color: str = _setting("", "Color of links and buttons on the pages for visitors. It is made darker or lighter where it would be hard to read.", "#0a7d5a", _color)
+    brand_color: str = _setting("", "Color of links and buttons on the pages for visitors and on the sign-in page. It is made darker or lighter where it would be hard to read.", "#0a7d5a", _color)
     data_dir: Path = _setting("", "Directory for local data. If empty, a checkout uses its own directory `data`. An installed program uses `/var/lib/urlshortener` if it runs as root or may write there. Otherwise, it uses `urlshortener` in XDG_DATA_HOME, by default `~/.local/share`.", "/srv/urlshortener", Path)
 
     links_url: BackendUrl = _setting("sqlite:///{DATA_DIR}/links.db", "Links database. If several hosts are given, the primary is found automatically.", "postgresql://app@db1,db2:5432/links", _LINKS, secret=True)

@@ -3,6 +3,7 @@
 import io
 import re
 from collections.abc import Iterator
+from typing import Literal
 
 import httpx
 import pytest
@@ -10,7 +11,7 @@ import segno
 from playwright.sync_api import Browser, FilePayload, Page, expect
 
 from tests.end_to_end.browser import new_page, open_menu, pages_of, sign_in
-from tests.end_to_end.systems import System
+from tests.end_to_end.systems import API_KEY, System
 from urlshortener.branding.store import RELOAD_SECONDS
 
 
@@ -92,6 +93,24 @@ def test_a_logo_without_a_size_is_visible_on_the_sign_in_page(page: Page, system
     page.goto(f"{pages_of(system)}/ui/sign-in")
     box = page.get_by_role("img", name="Logo").bounding_box()
     assert box and box["width"] > 2 * box["height"] > 50
+
+
+@pytest.mark.parametrize(("scheme", "color"), [("light", "rgb(10, 93, 58)"), ("dark", "rgb(18, 166, 104)")])
+def test_the_sign_in_page_has_the_color_but_the_dashboard_does_not(
+    page: Page, scheme: Literal["light", "dark"], color: str
+) -> None:
+    page.emulate_media(color_scheme=scheme)
+    save = page.get_by_role("button", name="Save")
+    default_color = save.evaluate("button => getComputedStyle(button).backgroundColor")
+    page.get_by_label("Colour").fill("#0a5d3a")
+    save.click()
+    expect(page.get_by_text("Saved.")).to_be_visible()
+    page.context.clear_cookies()
+    page.reload()
+    expect(page.get_by_role("button", name="Sign in").first).to_have_css("background-color", color)
+    page.get_by_label("API key").fill(API_KEY)
+    page.keyboard.press("Enter")
+    expect(save).to_have_css("background-color", default_color)
 
 
 def test_a_damaged_image_is_refused(page: Page) -> None:

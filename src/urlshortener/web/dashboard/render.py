@@ -22,6 +22,7 @@ from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
 from urlshortener.analytics.link_groups import MAX_LINKS
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.time_series import parse_zone
+from urlshortener.branding.brand import Brand, is_color
 from urlshortener.errors import InvalidParameter, NotFound
 from urlshortener.links.history import has_original_target
 from urlshortener.links.own_hosts import is_loopback
@@ -58,6 +59,7 @@ _HEADERS = {
     "X-Content-Type-Options": "nosniff",
     "X-Robots-Tag": "noindex",
 }
+_STATIC_HEADERS = {"Cache-Control": "public, max-age=31536000, immutable", "X-Content-Type-Options": "nosniff"}
 
 _STEP_SECONDS = 0.00025
 
@@ -105,16 +107,26 @@ def static_route() -> Route:
         name = request.path_params["name"]
         if name not in _FILES:
             raise NotFound(Message("There is no such file."))
-        headers = {
-            "Cache-Control": "public, max-age=31536000, immutable",
-            "X-Content-Type-Options": "nosniff",
-            "Vary": "Accept-Encoding",
-        }
+        headers = {**_STATIC_HEADERS, "Vary": "Accept-Encoding"}
         if accepts_gzip(request):
             return Response(compressed[name], headers={**headers, "Content-Encoding": "gzip"}, media_type=_TYPES[name])
         return Response(_FILES[name], headers=headers, media_type=_TYPES[name])
 
     return Route("/ui/static/{name}", static, methods=["GET"])
+
+
+def color_route() -> Route:
+    """Serves styles that replace the accent color. The URL contains the color, so browsers may keep them."""
+
+    async def styles(request: Request) -> Response:
+        brand = Brand(color=f"#{request.path_params['color']}")
+        if not is_color(brand.color):
+            raise NotFound(Message("There is no such file."))
+        light, dark = (f":root {{ --accent: {color} }}" for color in (brand.color_on_light, brand.color_on_dark))
+        content = f"{light} @media screen and (prefers-color-scheme: dark) {{ {dark} }}"
+        return Response(content, headers=_STATIC_HEADERS, media_type="text/css")
+
+    return Route("/ui/static/colors/{color}.css", styles, methods=["GET"])
 
 
 def with_compression(route: Route) -> Route:

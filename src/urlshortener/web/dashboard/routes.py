@@ -55,7 +55,7 @@ from urlshortener.web.dashboard.list_page import ListPages
 from urlshortener.web.dashboard.live_page import LivePage
 from urlshortener.web.dashboard.people import PeoplePages
 from urlshortener.web.dashboard.proxy_auth import ProxyAuth
-from urlshortener.web.dashboard.render import static_route, with_compression
+from urlshortener.web.dashboard.render import color_route, static_route, with_compression
 from urlshortener.web.dashboard.sign_in import SignIn
 from urlshortener.web.dashboard.undo_page import SKIP, UndoPage
 from urlshortener.web.public_url import PublicUrl
@@ -131,7 +131,8 @@ def dashboard_routes(
         sign_in.protect(IMPORT_RESULT, ImportResultPage(links, analytics, public_url).show, role=Role.EDITOR),
         sign_in.protect("/ui/qr/{code:path}.{file_type}", pages.show_qr_code),
     ]
-    return [static_route(), *(_with_garbage_collection(with_compression(translated(route))) for route in routes)]
+    routes = [_with_garbage_collection(with_compression(translated(route))) for route in routes]
+    return [static_route(), color_route(), *routes]
 
 
 def _with_garbage_collection(route: Route) -> Route:
