@@ -5,7 +5,7 @@ from contextlib import closing
 from bench.harness.response_times import signed_in
 from scripts.screenshots import PAGES, start_with_examples
 from tests.end_to_end.systems import Process
-from tests.web.pages import figures
+from tests.web.dashboard.pages import figures
 
 
 def test_all_pages_exist_and_the_clicks_reach_into_the_previous_period() -> None:

@@ -124,7 +124,7 @@ def test_findings_and_errors_of_the_import_can_be_translated(modules: str) -> No
 
 
 @pytest.mark.parametrize(
-    "modules", ["accounts/*", "analytics/*", "database/postgresql", "database/sqlite", "links/*", "web/dashboard/*"]
+    "modules", ["accounts/*", "analytics/*", "database/postgresql", "database/sqlite", "links/*", "web/dashboard/**/*"]
 )
 def test_errors_that_pages_may_show_can_be_translated(modules: str) -> None:
     sources = [source for source in _sources(modules) if "urlshortener.errors" in source]

@@ -21,7 +21,7 @@ from pydantic.warnings import UnsupportedFieldAttributeWarning
 from starlette.types import ASGIApp
 
 from tests.analytics.accesses import access
-from tests.web.pages import shorten
+from tests.web.dashboard.pages import shorten
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.history import AccountHistory
 from urlshortener.accounts.people import People
@@ -54,9 +54,9 @@ from urlshortener.server.readiness import Readiness
 from urlshortener.web.api.analytics import analytics_router
 from urlshortener.web.app import analytics_app, shortener_app
 from urlshortener.web.auth import ApiKeyAuth
-from urlshortener.web.dashboard import clicks
-from urlshortener.web.dashboard.health import HealthPage
-from urlshortener.web.dashboard.proxy_auth import ProxyAuth
+from urlshortener.web.dashboard.accounts.proxy_auth import ProxyAuth
+from urlshortener.web.dashboard.clicks import reader
+from urlshortener.web.dashboard.health_page import HealthPage
 from urlshortener.web.dashboard.routes import dashboard_routes
 from urlshortener.web.pages import use_brand
 from urlshortener.web.public_url import PublicUrl
@@ -358,7 +358,7 @@ async def visitor(
     monkeypatch: pytest.MonkeyPatch,
 ) -> AsyncIterator[httpx.AsyncClient]:
     """A browser that has not signed in."""
-    monkeypatch.setattr(clicks, "_MAX_SECONDS", 60.0)  # reading takes longer on a busy machine
+    monkeypatch.setattr(reader, "_MAX_SECONDS", 60.0)  # reading takes longer on a busy machine
     analytics = open_analytics(
         stats, archive, links.resolver.resolve_exactly, clock, sessions._database, calendar=calendar
     )

@@ -9,7 +9,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse
 
 from tests.web.conftest import Clock
-from tests.web.pages import shorten
+from tests.web.dashboard.pages import shorten
 from urlshortener.analytics.access_record import AccessReader
 from urlshortener.analytics.dimensions import DIMENSIONS
 from urlshortener.analytics.locations import Locations

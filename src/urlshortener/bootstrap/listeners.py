@@ -23,8 +23,8 @@ from urlshortener.telemetry import Sampler
 from urlshortener.web.api.analytics import analytics_router
 from urlshortener.web.app import analytics_app, shortener_app
 from urlshortener.web.auth import ApiKeyAuth
-from urlshortener.web.dashboard.health import HealthPage
-from urlshortener.web.dashboard.proxy_auth import ProxyAuth
+from urlshortener.web.dashboard.accounts.proxy_auth import ProxyAuth
+from urlshortener.web.dashboard.health_page import HealthPage
 from urlshortener.web.dashboard.routes import dashboard_routes
 from urlshortener.web.health import ops_app
 from urlshortener.web.limited_protocol import ConnectionReaper, LimitedProtocol

@@ -14,7 +14,7 @@ from urlshortener.principal import Role
 from urlshortener.web.api.problem_schema import OMITTED, problems
 from urlshortener.web.api.request_body import RequestBody
 from urlshortener.web.api.route import api_router
-from urlshortener.web.dashboard.sign_in import INVITATION
+from urlshortener.web.dashboard.accounts.sign_in import INVITATION
 
 PATH = "/api/v1/people"
 

@@ -16,7 +16,7 @@ from urlshortener.links.reversal import URL_FIELDS
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
-from urlshortener.web.dashboard.clicks import Clicks
+from urlshortener.web.dashboard.clicks.reader import Clicks
 from urlshortener.web.dashboard.labels import FORWARD_QUERY_LABELS, ROLE_NAMES
 from urlshortener.web.dashboard.render import truncate
 from urlshortener.web.translation import local_end, local_time, translate, translate_to_html

@@ -10,9 +10,9 @@ from starlette.routing import Route
 from urlshortener.errors import InvalidBody
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
+from urlshortener.web.dashboard.accounts.sign_in import SignIn
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.render import load_dashboard, redirect
-from urlshortener.web.dashboard.sign_in import SignIn
 from urlshortener.web.translation import COOKIE, LANGUAGES, language_of, preload, use_language
 
 _COOKIE_LIFETIME = timedelta(days=365)

@@ -31,8 +31,9 @@ from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.web.compression import accepts_gzip, compress_page, is_chosen_by_reader
 from urlshortener.web.dashboard import ACTIVITY, TAGS, UNDO, chart
-from urlshortener.web.dashboard.clicks_view import MAX_LINKS_FOR_GRAPH, YESTERDAY, calendar_periods, format_start_of_day
-from urlshortener.web.dashboard.comparison import MAX_GRAPH_LINES, MAX_LINKS_WITH_PREVIOUS
+from urlshortener.web.dashboard.clicks.comparison import MAX_GRAPH_LINES, MAX_LINKS_WITH_PREVIOUS
+from urlshortener.web.dashboard.clicks.value_icons import value_icon
+from urlshortener.web.dashboard.clicks.view import MAX_LINKS_FOR_GRAPH, YESTERDAY, calendar_periods, format_start_of_day
 from urlshortener.web.dashboard.labels import (
     DIMENSION_NAMES,
     FORWARD_QUERY_LABELS,
@@ -46,7 +47,6 @@ from urlshortener.web.dashboard.labels import (
     value_name,
 )
 from urlshortener.web.dashboard.utm_parameters import parameters_of
-from urlshortener.web.dashboard.value_icons import value_icon
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
 _HEADERS = {

@@ -38,26 +38,26 @@ from urlshortener.web.dashboard import (
     TAGS,
     UNDO,
 )
-from urlshortener.web.dashboard.account import AccountPage
-from urlshortener.web.dashboard.activity import ActivityPage
-from urlshortener.web.dashboard.branding import BrandingPage
-from urlshortener.web.dashboard.changes import ChangePages
-from urlshortener.web.dashboard.clicks import ClicksReader
-from urlshortener.web.dashboard.comparison_page import ComparisonPage
-from urlshortener.web.dashboard.group_pages import GroupPages
-from urlshortener.web.dashboard.health import HealthPage
-from urlshortener.web.dashboard.import_result import ImportResultPage
-from urlshortener.web.dashboard.imports import ImportPages
-from urlshortener.web.dashboard.keys import KeyPages
+from urlshortener.web.dashboard.accounts.account_page import AccountPage
+from urlshortener.web.dashboard.accounts.keys_page import KeyPages
+from urlshortener.web.dashboard.accounts.people_page import PeoplePages
+from urlshortener.web.dashboard.accounts.proxy_auth import ProxyAuth
+from urlshortener.web.dashboard.accounts.sign_in import SignIn
+from urlshortener.web.dashboard.activity.page import ActivityPage
+from urlshortener.web.dashboard.activity.undo_page import SKIP, UndoPage
+from urlshortener.web.dashboard.branding_page import BrandingPage
+from urlshortener.web.dashboard.clicks.comparison_page import ComparisonPage
+from urlshortener.web.dashboard.clicks.group_pages import GroupPages
+from urlshortener.web.dashboard.clicks.reader import ClicksReader
+from urlshortener.web.dashboard.health_page import HealthPage
+from urlshortener.web.dashboard.imports.pages import ImportPages
+from urlshortener.web.dashboard.imports.result_page import ImportResultPage
 from urlshortener.web.dashboard.language import language_route, translated
-from urlshortener.web.dashboard.link_page import LinkPages
-from urlshortener.web.dashboard.list_page import ListPages
+from urlshortener.web.dashboard.links.change_pages import ChangePages
+from urlshortener.web.dashboard.links.link_page import LinkPages
+from urlshortener.web.dashboard.links.list_page import ListPages
 from urlshortener.web.dashboard.live_page import LivePage
-from urlshortener.web.dashboard.people import PeoplePages
-from urlshortener.web.dashboard.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.render import color_route, static_route, with_compression
-from urlshortener.web.dashboard.sign_in import SignIn
-from urlshortener.web.dashboard.undo_page import SKIP, UndoPage
 from urlshortener.web.public_url import PublicUrl
 
 

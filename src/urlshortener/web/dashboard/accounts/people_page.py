@@ -1,0 +1,147 @@
+"""The page on which admins invite people, change their roles and remove them."""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+from urllib.parse import urlencode
+from uuid import UUID
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from urlshortener.accounts.people import People, Person, normalise_email
+from urlshortener.errors import InvalidBody, InvalidRequest
+from urlshortener.messages import Message
+from urlshortener.principal import Principal, Role
+from urlshortener.web.dashboard import HOME, PEOPLE
+from urlshortener.web.dashboard.accounts.sign_in import INVITATION
+from urlshortener.web.dashboard.forms import parse_id, read_form
+from urlshortener.web.dashboard.labels import ROLE_DESCRIPTIONS, ROLE_NAMES
+from urlshortener.web.dashboard.link_form import error_messages
+from urlshortener.web.dashboard.render import (
+    ask_to_confirm,
+    may_be_forged,
+    reader_zone,
+    redirect,
+    render,
+    return_fields,
+    return_url,
+)
+from urlshortener.web.public_url import PublicUrl
+
+
+class _Invitation(NamedTuple):
+    link: str
+    email: str
+    role_note: Message
+    is_repeated: bool  # whether the person was invited before
+
+
+class PeoplePages:
+    """Lists the people. The link of a new invitation is shown only once."""
+
+    def __init__(self, people: People, public_url: PublicUrl, *, admits_groups: bool) -> None:
+        self._people = people
+        self._admits_groups = admits_groups
+        self._public_url = public_url
+
+    async def show(self, request: Request, principal: Principal) -> Response:
+        """Show all people, and a form to invite one. The query parameter `role` preselects a role."""
+        query = request.query_params
+        removed = "" if may_be_forged(request) else query.get("removed", "")
+        form = {"role": query["role"]} if query.get("role") in ROLE_DESCRIPTIONS else {}
+        return await self._page(request, principal, form, saved=query.get("saved", ""), removed=removed)
+
+    async def submit(self, request: Request, principal: Principal) -> Response:
+        """Invite or remove a person, or change their role. With the field `own`, open the invitation at once."""
+        form = await read_form(request)
+        role = Role(form["role"]) if form.get("role") in ROLE_DESCRIPTIONS else None
+        if "remove" in form:
+            return await self._remove(principal, form)
+        if "change" in form and role:
+            return await self._change_role(principal, parse_id(form["change"]), role, is_confirmed="confirmed" in form)
+        try:
+            email = form.get("reset") or form.get("email", "")
+            known = await self._people.find(email)  # a password reset does not change the role
+            if "reset" in form and not known:
+                raise InvalidBody(Message("%(name)s has been removed.", name=email))
+            token = await self._people.invite(principal, email, role)
+        except InvalidRequest as error:
+            return await self._page(request, principal, form, error=error)
+        if "own" in form and not known:
+            return redirect(f"{INVITATION}/{token}")
+        link = f"{self._public_url.of_page(request.scope)}{INVITATION}/{token}"
+        role_note = (
+            Message("This person keeps the role %(role)s.", role=ROLE_NAMES[known.role])
+            if known
+            else Message("This person gets the role %(role)s.", role=ROLE_NAMES[role or Role.EDITOR])
+        )
+        invitation = _Invitation(link, normalise_email(email), role_note, is_repeated=bool(known))
+        return await self._page(request, principal, {}, invitation)
+
+    async def _remove(self, principal: Principal, form: Mapping[str, str]) -> Response:
+        """Remove a person after a confirmation. Then return to the page that sent the form."""
+        person_id = parse_id(form["remove"])
+        person = await self._find(principal, person_id)
+        back_url = return_url(person.email, form) if person else ""
+        if person and "confirmed" not in form:
+            question = Message("Remove %(name)s?", name=person.email)
+            is_me = person.email == principal.name
+            consequence = (
+                Message("You will lose your own access.")
+                if is_me
+                else Message(
+                    "This person will be signed out and lose access, even if they have an invitation. Their links will "
+                    "keep working, and you can still see and undo their changes."
+                )
+            )
+            fields = {"remove": person_id, **return_fields(form)}
+            return await ask_to_confirm(PEOPLE, fields, question, consequence, Message("Remove"), cancel_url=back_url)
+        await self._people.remove(principal, person_id)
+        return redirect(back_url or (f"{PEOPLE}?{urlencode({'removed': person.email})}" if person else PEOPLE))
+
+    async def _change_role(self, principal: Principal, person_id: UUID, role: Role, *, is_confirmed: bool) -> Response:
+        person = await self._find(principal, person_id)
+        gives_up_admin = person is not None and person.email == principal.name and role is not Role.ADMIN
+        if gives_up_admin and not is_confirmed:
+            question, consequence = (
+                Message("Change your own role?"),
+                Message("You will no longer be able to manage people or keys."),
+            )
+            return await ask_to_confirm(
+                PEOPLE, {"change": person_id, "role": role}, question, consequence, Message("Save")
+            )
+        await self._people.change_role(principal, person_id, role)
+        return redirect(HOME if gives_up_admin else f"{PEOPLE}?saved={person_id}")
+
+    async def _find(self, principal: Principal, person_id: UUID) -> Person | None:
+        return next((person for person in await self._people.list(principal) if person.id == person_id), None)
+
+    async def _page(
+        self,
+        request: Request,
+        principal: Principal,
+        form: Mapping[str, str],
+        invitation: _Invitation | None = None,
+        *,
+        error: InvalidRequest | None = None,
+        saved: str = "",  # the id of a person whose role has been changed
+        removed: str = "",  # the e-mail address of a person who has just been removed
+    ) -> Response:
+        people = await self._people.list(principal)
+        return await render(
+            "people.html",
+            form={"email": "", "role": Role.EDITOR, **form},
+            errors=error_messages(error, ("email", "role")),
+            invitation=invitation,
+            saved=saved,
+            removed=removed,
+            has_old_password=invitation and any(each.has_password for each in people if each.email == invitation.email),
+            people=people,
+            invitation_expiries=await self._people.invitation_expiries(principal),
+            last_uses=await self._people.last_uses(principal),
+            origin=self._public_url.of_page(request.scope),
+            public_origin=self._public_url.of(request.scope),
+            zone=reader_zone(request),
+            roles=ROLE_DESCRIPTIONS,
+            admits_groups=self._admits_groups,
+        )

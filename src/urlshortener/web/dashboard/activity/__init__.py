@@ -1,0 +1,1 @@
+"""The pages on which admins review and undo what others have done."""

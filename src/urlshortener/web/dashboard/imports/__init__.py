@@ -1,0 +1,1 @@
+"""The pages that create many links from a table."""

@@ -1,0 +1,94 @@
+"""The page with the links that an import has created."""
+
+from collections.abc import Mapping, Sequence
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from urlshortener.analytics.service import AnalyticsService
+from urlshortener.errors import NotFound
+from urlshortener.links.link import Link
+from urlshortener.links.service import LinkService
+from urlshortener.messages import Message
+from urlshortener.principal import Principal
+from urlshortener.transfer.formulas import escape_formula
+from urlshortener.transfer.spreadsheet import format_rows
+from urlshortener.web.csv_export import csv_file
+from urlshortener.web.dashboard.imports.state import ImportState
+from urlshortener.web.dashboard.imports.table import PART_ROWS
+from urlshortener.web.dashboard.link_counts import ExportedClicks
+from urlshortener.web.dashboard.links.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
+from urlshortener.web.dashboard.render import render
+from urlshortener.web.public_url import PublicUrl
+
+_SHOWN_LINKS = 100
+_MAX_COPIED_ROWS = 5_000  # including empty ones
+
+
+class ImportResultPage:
+    """Finds the links of an import by the idempotency keys of its rows."""
+
+    def __init__(self, links: LinkService, analytics: AnalyticsService, public_url: PublicUrl) -> None:
+        self._links = links
+        self._analytics = analytics
+        self._public_url = public_url
+
+    async def show(self, request: Request, principal: Principal) -> Response:
+        """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""
+        state = ImportState.parse(request.path_params["id"])
+        total = await self._links.count_created(principal, state.key_prefix)
+        if not total and not state.existing:
+            raise NotFound(Message("These links were created more than 30 days ago, or have been deleted."))
+        origin = self._public_url.of(request.scope)
+        if "csv" in request.query_params:
+            clicks = ExportedClicks(self._links, self._analytics)
+            return await csv_file(clicks.read, principal, await self._all_created(principal, state, total), origin)
+        if "qr" in request.query_params:
+            found = await self._links.find_created(principal, state.key_prefix, links_to_load(request))
+            now = self._analytics.calendar.now()
+            return await show_qr_codes(
+                request, list(found.values()), origin, request.url.path, total=min(total, MAX_QR_CODES), now=now
+            )
+        can_copy_all = total <= PART_ROWS
+        found = await self._links.find_created(principal, state.key_prefix, total if can_copy_all else _SHOWN_LINKS)
+        by_row = state.by_row(found)
+        column = _with_gaps(by_row) if can_copy_all else []
+        return await render(
+            "imported.html",
+            links=list(found.values()),
+            row_numbers=list(by_row),
+            urls="\n".join(f"{origin}/{link.code}" if link else "" for link in column),
+            titles_and_urls=_titles_and_urls(column, origin) if total <= _SHOWN_LINKS else "",
+            has_gaps=None in column,
+            total=total,
+            existing=state.existing,
+            skipped=state.skipped,
+            origin=origin,
+            address=request.url.path,
+            shown=_SHOWN_LINKS,
+            max_qr_codes=MAX_QR_CODES,
+        )
+
+    async def _all_created(self, principal: Principal, state: ImportState, total: int) -> Sequence[Link]:
+        """Load the links of a table with one query for each thousand rows, so that no query is slow."""
+        links: list[Link] = []
+        for thousands in range(1_000):  # row numbers in keys have six digits
+            links += (await self._links.find_created(principal, f"{state.key_prefix}{thousands:03}")).values()
+            if len(links) >= total:
+                break
+        return links
+
+
+def _with_gaps(links: Mapping[int, Link]) -> Sequence[Link | None]:
+    """Return the link of each row from the first link to the last, or None if the row has none.
+
+    The result is empty if there are too many rows to copy.
+    """
+    numbers = range(min(links), max(links) + 1) if links else ()
+    return [links.get(number) for number in numbers] if len(numbers) <= _MAX_COPIED_ROWS else []
+
+
+def _titles_and_urls(links: Sequence[Link | None], origin: str) -> str:
+    """Return two columns to paste into a spreadsheet, or an empty string if no link has a title."""
+    rows = [(escape_formula(link.title or ""), f"{origin}/{link.code}") if link else ("", "") for link in links]
+    return format_rows(rows, "\t").rstrip() if any(title for title, _ in rows) else ""

@@ -1,0 +1,417 @@
+"""The pages on which people change or delete many links, and restore or erase deleted ones."""
+
+import dataclasses
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, date, datetime, timedelta
+from functools import partial
+from typing import Any
+
+from starlette.datastructures import QueryParams
+from starlette.requests import Request
+from starlette.responses import Response
+
+from urlshortener.analytics.time_series import parse_zone
+from urlshortener.errors import InvalidBody, InvalidRequest
+from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.selection import ALL, DELETED, LinkFilter
+from urlshortener.links.service import LinkService
+from urlshortener.links.tags import normalise_tag, normalise_tags, split_tags
+from urlshortener.messages import Message
+from urlshortener.principal import Principal
+from urlshortener.web.dashboard import COMPARE, DOWNLOAD, HOME, QR_CODES, TAGS
+from urlshortener.web.dashboard.clicks.comparison_page import MAX_COMPARED_LINKS, TOO_MANY_LINKS
+from urlshortener.web.dashboard.clicks.view import ALL_TIME, PERIODS, View
+from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields
+from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
+from urlshortener.web.dashboard.links.list_undo import Undo, apply_undo, find_undo
+from urlshortener.web.dashboard.links.list_view import STATES, ListView
+from urlshortener.web.dashboard.links.target_form import is_confirmed, read_target_change, show_target_form
+from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render, tag_url
+from urlshortener.web.page_cursor import format_cursor, parse_cursor
+from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.translation import format_date, translate
+
+_TAG_ACTIONS = {"rename_tag", "delete_tag"}
+_EXPIRY_ACTIONS = {"set_end", "set_expired_url", "set_expiry"}  # the date, the target after expiry, or both
+_FIELDS_OF_A_STEP = (
+    "action",
+    "tag",
+    "new_target",
+    "previewed_target",
+    "keep_parameters",
+    "previewed_keep_parameters",
+    "end",
+    "expired_url",
+    "zone",
+    "asked_at",
+    "tag_page_query",
+)
+
+# The actions for many links, and the message that the list shows after each.
+_ACTIONS = {
+    "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added the tag to %(links)s.")),
+    "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed the tag from %(links)s.")),
+    "rename_tag": (Message("Rename the tag “%(old_tag)s” to “%(tag)s”"), Message("Renamed the tag on %(links)s.")),
+    "delete_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Deleted the tag from %(links)s.")),
+    "set_target": (Message("Change the target of %(links)s"), Message("Changed the target of %(links)s.")),
+    "set_end": (
+        Message("Set the expiry date of %(links)s to %(end)s"),
+        Message("Changed the expiry date of %(links)s."),
+    ),
+    "remove_end": (
+        Message("Remove the expiry date from %(links)s"),
+        Message("Removed the expiry date from %(links)s."),
+    ),
+    "set_expired_url": (
+        Message("Redirect %(links)s to %(expired_url)s after expiry"),
+        Message("Changed “Target after expiry” for %(links)s."),
+    ),
+    "set_expiry": (
+        Message("Set the expiry date of %(links)s to %(end)s, and redirect to %(expired_url)s after that date"),
+        Message("Changed the expiry date and “Target after expiry” for %(links)s."),
+    ),
+    "remove_expired_url": (
+        Message("Remove the target after expiry from %(links)s"),
+        Message("Removed the target after expiry from %(links)s."),
+    ),
+    "enable": (Message("Enable %(links)s"), Message("Enabled %(links)s.")),
+    "disable": (Message("Disable %(links)s"), Message("Disabled %(links)s.")),
+    "delete": (Message("Delete %(links)s"), Message("Deleted %(links)s.")),
+    "restore": (Message("Restore %(links)s"), Message("Restored %(links)s.")),
+    "erase": ("", Message("Erased %(links)s permanently.")),
+}
+_UNDO_RESULTS = {
+    "undo": Message("Undid the change to %(links)s."),
+    "undo_partly_failed": Message("Undid the change, except for %(links)s."),
+    "undo_incomplete": Message("Undid only a part of the change to %(links)s. Check its settings."),
+    "undo_failed": Message("Could not undo the change to %(links)s."),
+}
+# After these actions have been undone, the list reports the opposite action.
+_OPPOSITES = {"add_tag": "remove_tag", "remove_tag": "add_tag", "enable": "disable", "disable": "enable"}
+_RESULTS = {action: result for action, (_, result) in _ACTIONS.items()} | _UNDO_RESULTS
+_ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
+
+
+def message_of(action: str, count: str, codes: Collection[str], tag: str = "") -> str:
+    """Return the message that confirms a change, or an empty string if the action or the count is invalid.
+
+    The message names the links if `codes` has as many as were changed. Otherwise, it has their number.
+    `tag` is the tag that was added, if it is known.
+    """
+    if action not in _RESULTS or not COUNT.fullmatch(count):
+        return ""
+    if not int(count):
+        return translate(Message("No links were changed."))
+    names = ", ".join(f"/{code}" for code in sorted(codes) if len(codes) == int(count))
+    message = _ADDED_TAG if tag and action == "add_tag" else _RESULTS[action]
+    return translate(message, links=names or count_links(int(count)), tag=tag)
+
+
+def tag_message(query: QueryParams) -> str:
+    """Return the message that confirms that a tag was renamed or deleted, or an empty string."""
+    return message_of(query["done"], query.get("count", ""), ()) if query.get("done") in _TAG_ACTIONS else ""
+
+
+_PAGES = {"print": QR_CODES, "download": DOWNLOAD}
+"""Actions that open another page for the selected links."""
+
+
+@dataclass(frozen=True, slots=True)
+class FailedChange:
+    """The error of a form in the list, and what was typed. Without an error, all fields are empty."""
+
+    message: str = ""  # for the form that changes the selected links
+    codes: Sequence[str] = ()
+    fields: Mapping[str, str] = field(default_factory=dict)
+    tag_message: str = ""  # for the form that renames a tag
+    tag: str = ""
+    tag_page_query: str = ""  # the query of the page of the tag, if the change began there
+
+    @classmethod
+    def from_form(cls, message: str, form: Mapping[str, str], codes: Sequence[str]) -> "FailedChange":
+        if form.get("action") in _TAG_ACTIONS:
+            return cls(tag_message=message, tag=form.get("tag", ""), tag_page_query=form.get("tag_page_query", ""))
+        return cls(message, codes, form)
+
+
+class ChangePages:
+    """Changes links that were selected in the list, or all links that match its filters.
+
+    The URLs contain the view of the list, to return to it.
+    """
+
+    def __init__(
+        self,
+        links: LinkService,
+        public_url: PublicUrl,
+        show_failed: Callable[[Request, Principal, FailedChange], Awaitable[Response]],
+        now: Callable[[], datetime],
+    ) -> None:
+        self._links = links
+        self._public_url = public_url
+        self._show_failed = show_failed  # shows the list again
+        self._now = now
+
+    async def show_list(self, request: Request, principal: Principal) -> Response:
+        """Return to the list, for example when the page of a change is reloaded."""
+        return redirect(self._view(request).url())
+
+    async def change(self, request: Request, principal: Principal) -> Response:
+        """Change the selected links, or begin to change all links that match the filters."""
+        fields = await read_fields(request)
+        codes = [text for name, text in fields if name == "code"]
+        undo = Undo.parse(dict(fields).get("undo_action", ""), [text for name, text in fields if name == "undo"])
+        if undo.versions:
+            return await self._undo(request, principal, undo)
+        try:
+            return await self._change(request, principal, dict(fields), codes)
+        except InvalidRequest as error:
+            message = error_message(error)
+            if is_scripted(request):  # the browser shows the error, and keeps the page
+                raise InvalidBody(message) from None
+            return await self._show_failed(request, principal, FailedChange.from_form(message, dict(fields), codes))
+
+    async def _change(
+        self, request: Request, principal: Principal, form: Mapping[str, str], codes: Sequence[str]
+    ) -> Response:
+        view, own_hosts = self._view(request), self._public_url.own_hosts(request.scope)
+        codes = [] if "all" in form else codes
+        if not codes and "all" not in form:
+            raise InvalidBody(Message("Select the links that you want to change."))
+        if form.get("action") == "rename_tag":
+            form = {**form, "tag": normalise_tag(form.get("tag", ""))}
+            if form["tag"] == normalise_tag(view.tag):
+                return redirect(_back_url(view, form))
+        if form.get("action") in _EXPIRY_ACTIONS:
+            form = {**form, "action": _expiry_action(form)}
+        if form.get("action") in _PAGES:
+            return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
+        if form.get("action") == "compare":
+            return redirect(await self._comparison_url(principal, view, codes))
+        if form.get("action") == "erase":
+            return _finished(view, form, await self._erase(principal, codes))
+        if form.get("action") == "set_target":
+            return await self._change_target(principal, view, form, codes, own_hosts)
+        return await self._apply(principal, view, form, codes, own_hosts)
+
+    async def _comparison_url(self, principal: Principal, view: ListView, codes: Sequence[str]) -> str:
+        """Without codes, all links that match are compared. Raises InvalidBody if there are too many."""
+        if not codes:
+            page = await self._links.list(principal, MAX_COMPARED_LINKS + 1, None, view.selection)
+            codes = [link.code for link in page.links]
+        if len(codes) > MAX_COMPARED_LINKS:
+            raise InvalidBody(TOO_MANY_LINKS)
+        return View(COMPARE, view.period, codes=codes).url()
+
+    async def _change_target(
+        self, principal: Principal, view: ListView, form: Mapping[str, str], codes: Sequence[str], own_hosts: OwnHosts
+    ) -> Response:
+        """Apply a target whose preview was confirmed. Otherwise, or after an error, show the form."""
+        show_form = partial(
+            show_target_form, self._links, principal, view, form, codes, own_hosts=own_hosts, now=self._now()
+        )
+        if not is_confirmed(form):
+            return await show_form()
+        try:
+            return await self._apply(principal, view, form, codes, own_hosts)
+        except InvalidRequest as error:
+            if "cursor" in form:  # some links have been changed already, which the form would not show
+                raise
+            return await show_form(error=error)
+
+    async def _apply(
+        self, principal: Principal, view: ListView, form: Mapping[str, str], codes: Sequence[str], own_hosts: OwnHosts
+    ) -> Response:
+        change = _read_change(form, view)
+        if not codes:
+            return await self._change_all(principal, view, form, change, own_hosts)
+        changed = await self._links.change_many(principal, codes, change, own_hosts)
+        if change.delete:  # the list offers to restore them
+            return redirect(view.url_of(HOME, deleted=codes))
+        undo = await find_undo(self._links, principal, form["action"], changed.links, own_hosts)
+        return _finished(view, form, changed.count if undo is None else len(undo.versions), codes, undo)
+
+    async def _undo(self, request: Request, principal: Principal, undo: Undo) -> Response:
+        """Undo the preceding action. If that fails for some links, the list names them, and offers to select them."""
+        failed = await apply_undo(self._links, principal, undo, self._public_url.own_hosts(request.scope))
+        if failed:
+            result = "undo_failed" if len(failed) == len(undo.versions) else "undo_partly_failed"
+        else:
+            result = _OPPOSITES.get(undo.action, "undo")
+        codes = failed or list(undo.versions)
+        return redirect(self._view(request).url_of(HOME, done=result, count=len(codes), changed=codes))
+
+    async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
+        """Erase deleted links permanently, and return their number. Links that have been restored are kept."""
+        if not codes:
+            raise InvalidBody(Message("Links can only be erased one page at a time. Select them in the list."))
+        deleted = await self._links.list(principal, len(codes), None, LinkFilter(state=DELETED, codes=tuple(codes)))
+        for link in deleted.links:
+            await self._links.purge(principal, link.code)
+        return len(deleted.links)
+
+    async def _change_all(
+        self, principal: Principal, view: ListView, form: Mapping[str, str], change: BulkChange, own_hosts: OwnHosts
+    ) -> Response:
+        """Ask for confirmation. Then change up to 1,000 links with each request, and show the progress in between."""
+        view = dataclasses.replace(view, after="")
+        if form["action"] in _TAG_ACTIONS:  # these change the tag on all its links, not only on those that are shown
+            view = ListView(tag=view.tag)
+        if form["action"] == "delete_tag":  # the form may contain a new name for the tag
+            form = {**form, "tag": view.tag}
+        form = {"asked_at": self._now().isoformat(), **form}
+        selection = _without_new_links(view, form)
+        after = parse_cursor(form["cursor"]) if "cursor" in form else None
+        if after is None or "total" not in form:
+            count = await self._links.count_changes(principal, selection, change, own_hosts)
+            if "total" not in form or count > parse_count(form["total"]):  # ask again if more links match by now
+                return await self._confirm(principal, view, form, count)
+        changed = await self._links.change_many(principal, selection, change, own_hosts, after)
+        count = parse_count(form.get("count", "0")) + changed.count
+        if changed.next is None:
+            return await self._finish(principal, view, form, count)
+        total = max(parse_count(form["total"]), count)
+        return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
+
+    async def _finish(self, principal: Principal, view: ListView, form: Mapping[str, str], count: int) -> Response:
+        """Redirect after the last step. If the links have lost a tag, rename or delete the tag itself first."""
+        if form["action"] not in _TAG_ACTIONS:
+            return _finished(view, form, count)
+        if count and form["action"] == "rename_tag":
+            await self._links.finish_tag_rename(principal, view.tag, form["tag"])
+        elif count:
+            await self._links.delete_tag(principal, view.tag)
+        return _finished_tag(form, count)
+
+    async def _confirm(self, principal: Principal, view: ListView, form: Mapping[str, str], total: int) -> Response:
+        """Ask whether to change all these links."""
+        is_rename, back_url = form["action"] == "rename_tag", _back_url(view, form)
+        merges_tags = is_rename and await self._links.count(principal, LinkFilter(tag=form["tag"]), 1) > 0
+        response = await _step("confirm_change.html", view, form, total, {}, back_url=back_url, merges_tags=merges_tags)
+        response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
+        return response
+
+    def _view(self, request: Request) -> ListView:
+        return ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request))
+
+
+def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
+    """Return the change that a form describes. Raises InvalidBody."""
+    action = form.get("action", "")
+    tags = tuple(split_tags(form.get("tag", "")))
+    if action in ("add_tag", "remove_tag") and not tags:
+        raise InvalidBody(Message("Type a tag first."), "tag")
+    if action == "set_target":
+        return read_target_change(form)
+    if action in _EXPIRY_ACTIONS:
+        return _read_expiry(form)
+    changes = {
+        "add_tag": BulkChange(add_tags=tags),
+        # An existing tag may contain a Japanese comma, and its parts may be other tags.
+        "remove_tag": BulkChange(remove_tags=tuple(filter(str.strip, form.get("tag", "").split(",")))),
+        "rename_tag": BulkChange(add_tags=(form.get("tag", ""),), remove_tags=(view.tag,)),
+        "delete_tag": BulkChange(remove_tags=(view.tag,)),
+        "remove_end": BulkChange(expires_at=None),
+        "remove_expired_url": BulkChange(expired_url=None),
+        "enable": BulkChange(enabled=True),
+        "disable": BulkChange(enabled=False),
+        "delete": BulkChange(delete=True),
+        "restore": BulkChange(restore=True),
+    }
+    if action not in changes:
+        raise InvalidBody(Message("Press the button for the change that you want."))
+    return changes[action]
+
+
+def _expiry_action(form: Mapping[str, str]) -> str:
+    """Return the action that saves only the expiry fields that are filled in. Raises InvalidBody if both are empty."""
+    if not form.get("end") and not form.get("expired_url"):
+        raise InvalidBody(Message("Enter a date or a URL first."))
+    if not form.get("expired_url"):
+        return "set_end"
+    return "set_expiry" if form.get("end") else "set_expired_url"
+
+
+def _read_expiry(form: Mapping[str, str]) -> BulkChange:
+    """Return a change that sets the expiry date, the target after expiry, or both. Raises InvalidBody."""
+    values: dict[str, Any] = {}
+    if form["action"] != "set_expired_url":
+        values["expires_at"] = read_end(form.get("end", ""), parse_zone(form.get("zone", "UTC")))
+    if form["action"] != "set_end":
+        values["expired_url"] = with_scheme(form.get("expired_url", ""))
+    return BulkChange(**values)
+
+
+def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
+    """Return the filter of a view, without the links that were created after the user was asked to confirm."""
+    if form["action"] in _TAG_ACTIONS:  # no link may keep the old tag
+        return view.selection
+    if view.selection == ALL:  # LinkService must still refuse to change all links
+        return ALL
+    try:
+        end = datetime.fromisoformat(form["asked_at"]).astimezone(UTC) + timedelta.resolution
+    except (ValueError, OverflowError):
+        raise InvalidBody(Message("The form is not complete.")) from None
+    return dataclasses.replace(view.selection, created_before=min(end, view.selection.created_before or end))
+
+
+async def _progress(view: ListView, form: Mapping[str, str], *, total: int, count: int, cursor: str) -> Response:
+    """Show how many links are changed. With JavaScript, the page submits its form at once to continue."""
+    response = await _step("change_progress.html", view, form, total, {"count": str(count), "cursor": cursor})
+    response.headers["HX-Push-Url"] = "false"
+    return response
+
+
+async def _step(
+    template: str, view: ListView, form: Mapping[str, str], total: int, state: Mapping[str, str], **values: Any
+) -> Response:
+    """Show a page whose form contains the fields for the next step."""
+    fields = {name: form.get(name, "") for name in _FIELDS_OF_A_STEP}
+    names = fields | {"end": _day(fields["end"]), "old_tag": view.tag, "links": count_links(total)}
+    title = translate(_ACTIONS[form["action"]][0], **names)
+    fields |= {"all": "yes", "total": str(total), **state}
+    return await render(template, title=title, fields=fields, total=total, view=view, states=STATES, **values)
+
+
+def _finished(
+    view: ListView, form: Mapping[str, str], count: int, codes: Sequence[str] = (), undo: Undo | None = None
+) -> Response:
+    """Return to the list. It offers to undo the action, and to select the links in `codes` again.
+
+    If they stayed selected, the next action could include them unnoticed.
+    """
+    undo = undo or Undo()
+    changed = [code for code in codes if code not in undo.versions]  # keeps the URL short
+    tags = normalise_tags(split_tags(form["tag"])) if form["action"] == "add_tag" else ()
+    added = tags if len(tags) == 1 else ()  # the message names only a single tag
+    return redirect(view.url_of(HOME, done=form["action"], count=count, changed=changed, undo=undo.items, added=added))
+
+
+def _finished_tag(form: Mapping[str, str], count: int) -> Response:
+    """Redirect to the page of the renamed tag, or to all tags. A change that began in the list returns to it."""
+    new_name = form["tag"] if form["action"] == "rename_tag" else ""
+    if not form.get("tag_page_query"):
+        return _finished(ListView(tag=new_name), form, count)
+    path = tag_url(new_name) if new_name and count else TAGS  # a tag without links has no page
+    period = _view_of_tag_page(path, form).period_parameters
+    return redirect(ListView().url_of(path, **period, done=form["action"], count=count))
+
+
+def _back_url(view: ListView, form: Mapping[str, str]) -> str:
+    """Return the URL of the page on which the change began."""
+    return _view_of_tag_page(tag_url(view.tag), form).url() if form.get("tag_page_query") else view.url()
+
+
+def _view_of_tag_page(path: str, form: Mapping[str, str]) -> View:
+    """Return the period and filter that were chosen when the change began, as a view of `path`."""
+    return View.read(path, QueryParams(form["tag_page_query"]), "", [*PERIODS, ALL_TIME])
+
+
+def _day(text: str) -> str:
+    """Format the value of a date field in the reader's language."""
+    try:
+        return format_date(date.fromisoformat(text))
+    except ValueError:
+        return text

@@ -1,0 +1,141 @@
+"""Undoes the action that has just changed links in the list."""
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from starlette.requests import Request
+
+from urlshortener.errors import InvalidRequest, Unavailable
+from urlshortener.links.history import LinkChange, LinkHistory
+from urlshortener.links.link import Change, Link
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.reversal import is_undone, parse_value, values_to_restore, was_changed_again
+from urlshortener.links.service import LinkService
+from urlshortener.principal import Principal
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE
+from urlshortener.web.dashboard.render import may_be_forged
+
+_SEARCHED_CHANGES = 30  # of each link
+_ITEM = re.compile("([0-9]{1,9}),(.+)")
+
+# The actions that are undone from the history, and the fields that each of them can change.
+_CHANGED_FIELDS = {
+    "add_tag": {"tags"},
+    "remove_tag": {"tags"},
+    "set_target": {"target"},
+    "set_end": {"expires_at"},
+    "remove_end": {"expires_at"},
+    "set_expired_url": {"expired_url"},
+    "remove_expired_url": {"expired_url"},
+    "set_expiry": {"expires_at", "expired_url"},
+    "enable": {"enabled"},
+    "disable": {"enabled"},
+}
+_CLEARING_ACTIONS = {"disable", "remove_end", "remove_expired_url"}
+
+
+@dataclass(frozen=True, slots=True)
+class Undo:
+    """The action that has just changed links in the list, and the new version of each link by code."""
+
+    action: str = ""
+    versions: Mapping[str, int] = field(default_factory=dict)
+
+    @classmethod
+    def parse(cls, action: str, items: Iterable[str]) -> "Undo":
+        """Parse items such as `3,sale`, and ignore invalid ones. An action that cannot be undone has no links."""
+        if action not in _CHANGED_FIELDS:
+            return cls()
+        matches = list(filter(None, map(_ITEM.fullmatch, items)))
+        return cls(action, {match[2]: int(match[1]) for match in matches[:LINKS_ON_A_PAGE]})
+
+    @classmethod
+    def from_url(cls, request: Request) -> "Undo":
+        """Read the URL of the list after an action. If another site has opened it, it may be forged, and is ignored."""
+        if may_be_forged(request):
+            return cls()
+        return cls.parse(request.query_params.get("done", ""), request.query_params.getlist("undo"))
+
+    @property
+    def items(self) -> list[str]:
+        """The version and the code of each link, such as `3,sale`, for a URL or a form."""
+        return [f"{version},{code}" for code, version in self.versions.items()]
+
+
+async def find_undo(
+    links: LinkService, principal: Principal, action: str, changed: Sequence[Link], own_hosts: OwnHosts
+) -> Undo | None:
+    """Return how to undo the action that has just written these links. Links that it left as they were are omitted.
+
+    Return None if it cannot be undone, for example because all old expiry dates have passed.
+    """
+    if action not in _CHANGED_FIELDS:
+        return None
+    try:
+        histories = await links.histories(principal, [link.code for link in changed], _SEARCHED_CHANGES)
+    except Unavailable:  # the action has succeeded, so this must not look like an error
+        return None
+    changes = {
+        link.code: change
+        for link in changed
+        if link.code in histories and (change := _find_latest_change(link, histories[link.code], action))
+    }
+    if changes and not any(links.is_valid(_old_values(change), own_hosts) for change in changes.values()):
+        return None
+    return Undo(action, {code: change.version for code, change in changes.items()})
+
+
+def _find_latest_change(link: Link, history: LinkHistory, action: str) -> LinkChange | None:
+    """Return the change that the action has just made to a link, or None if it left the link as it was."""
+    # The version would not identify the change, because a write that is retried after it has succeeded increases it.
+    at_that_time = (change for change in history.changes if change.changed_at == link.updated_at)
+    return next((change for change in at_that_time if _is_result_of(change, action)), None)
+
+
+def _old_values(change: LinkChange) -> Change:
+    return Change(**{name: parse_value(name, old) for name, (old, _) in change.fields.items()})
+
+
+async def apply_undo(links: LinkService, principal: Principal, undo: Undo, own_hosts: OwnHosts) -> list[str]:
+    """Undo an action of this principal. Return the codes of the links for which this is not possible.
+
+    Each link is changed in a transaction of its own. After an Unavailable error, the call can be repeated.
+    """
+    failed = []
+    for code in undo.versions:
+        try:
+            has_old_value = await _undo_own_change(links, principal, undo, code, own_hosts)
+        except InvalidRequest:  # for example, the link was deleted, or its old expiry date has passed
+            has_old_value = False
+        if not has_old_value:
+            failed.append(code)
+    return failed
+
+
+async def _undo_own_change(
+    links: LinkService, principal: Principal, undo: Undo, code: str, own_hosts: OwnHosts
+) -> bool:
+    link = await links.get(principal, code)
+    history = await links.history(principal, link.code, _SEARCHED_CHANGES)
+    change = history.find(undo.versions[code])
+    # `from_url` cannot detect every forged URL, for example over HTTP. So the change must match the message.
+    if change is None or change.changed_by != principal.name or not _is_result_of(change, undo.action):
+        return False
+    if is_undone(change, link, history):
+        return True
+    if was_changed_again(change, history):
+        return False
+    values = values_to_restore(change, link, history)
+    await links.update(principal, link.code, Change(**values), own_hosts, version=link.version)
+    return True
+
+
+def _is_result_of(change: LinkChange, action: str) -> bool:
+    if not change.fields.keys() <= _CHANGED_FIELDS[action]:
+        return False
+    if "tags" in change.fields:
+        old, new = change.fields["tags"]
+        return {*old} < {*new} if action == "add_tag" else {*old} > {*new}
+    values = [new for _, new in change.fields.values()]
+    return not any(values) if action in _CLEARING_ACTIONS else all(values)

@@ -1,0 +1,123 @@
+"""The form that gives many links a new target. It shows a preview before the change can be confirmed."""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+
+from starlette.responses import Response
+
+from urlshortener.errors import InvalidBody, InvalidRequest
+from urlshortener.link_key import is_link_key
+from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.history import LinkHistory
+from urlshortener.links.link import Link
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.selection import LinkFilter
+from urlshortener.links.service import LinkService
+from urlshortener.links.url_parameters import raw_utm_parameters, removed_parts, replace_parameters
+from urlshortener.messages import Message
+from urlshortener.principal import Principal
+from urlshortener.web.dashboard import HOME
+from urlshortener.web.dashboard.change_descriptions import describe_url_change
+from urlshortener.web.dashboard.link_form import error_message, with_scheme
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, ListView
+from urlshortener.web.dashboard.render import render
+
+_SEARCHED_CHANGES = 10  # of each link; the suggestion is only meant for a recent change
+
+
+def is_confirmed(form: Mapping[str, str]) -> bool:
+    """Whether the user has confirmed a preview with the current target and options."""
+    has_same_choice = bool(form.get("keep_parameters")) == bool(form.get("previewed_keep_parameters"))
+    return bool(form.get("new_target")) and form["new_target"] == form.get("previewed_target") and has_same_choice
+
+
+def read_target_change(form: Mapping[str, str]) -> BulkChange:
+    """Return the change that the form describes. Raises InvalidBody."""
+    if not form.get("new_target"):
+        raise InvalidBody(Message("Enter a URL first."), "new_target")
+    return BulkChange(target=with_scheme(form["new_target"]), keep_parameters=bool(form.get("keep_parameters")))
+
+
+async def show_target_form(
+    service: LinkService,
+    principal: Principal,
+    view: ListView,
+    form: Mapping[str, str],
+    codes: Sequence[str],
+    *,
+    own_hosts: OwnHosts,
+    now: datetime,
+    error: InvalidRequest | None = None,
+) -> Response:
+    """Show the current targets, and the new ones if the form has a valid URL. Raises InvalidRequest.
+
+    Without `codes`, the form is for all links that match the filters of the view. `error` is the reason why a
+    confirmed change has failed.
+    """
+    selection = LinkFilter(codes=tuple(filter(is_link_key, codes))) if codes else view.selection
+    links = (await service.list(principal, LINKS_ON_A_PAGE, selection=selection)).links
+    if not links:
+        raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
+    if "suggested_target" in form:
+        form = {**form, "new_target": form["suggested_target"]}
+    changes: list[tuple[Link, str]] = []
+    if "new_target" in form and error is None:
+        try:
+            changes = list(zip(links, service.preview_targets(links, read_target_change(form), own_hosts), strict=True))
+        except InvalidRequest as preview_error:
+            error = preview_error
+    total = len(links) if codes else await service.count(principal, selection)
+    can_suggest = total == len(links) and not form.get("new_target")
+    back_url = view.url_of(HOME, selected=codes)
+    response = await render(
+        "change_target.html",
+        links=links,
+        is_all=not codes,
+        total=total,
+        new_target=form.get("new_target", ""),
+        keep_parameters=bool(form.get("keep_parameters")),
+        previews={link.code: describe_url_change(link.target, new) for link, new in changes},
+        removed=sorted({part for link, new in changes for part in removed_parts(link.target, new)}),
+        is_suggested="suggested_target" in form,
+        is_preview_outdated="previewed_target" in form,
+        previous_target=await _find_previous_target(service, principal, links) if can_suggest else "",
+        current_target=_shared_address(links) if can_suggest else "",
+        errors={"new_target": error_message(error)} if error else {},
+        asked_at=now.isoformat(),
+        view=view,
+        states=STATES,
+        back_url=back_url,
+    )
+    # Reloading shows the list. A preview must not add another entry to the browser's history.
+    response.headers["HX-Push-Url"] = "false" if "new_target" in form else back_url
+    return response
+
+
+def _shared_address(links: Sequence[Link]) -> str:
+    """Return the target without UTM parameters if it is the same for all links, or else an empty string."""
+    urls = {replace_parameters(link.target, raw_utm_parameters(link.target), ()) for link in links}
+    return urls.pop() if len(urls) == 1 else ""
+
+
+async def _find_previous_target(service: LinkService, principal: Principal, links: Sequence[Link]) -> str:
+    """Return the URL that these links had before their last change of target, or an empty string if there is none.
+
+    UTM parameters that differed between the links are left out.
+    """
+    histories = await service.histories(principal, [link.code for link in links], _SEARCHED_CHANGES)
+    targets = list(map(_previous_target, histories.values()))
+    parameters = list(map(raw_utm_parameters, targets))
+    differing = {
+        name for one in parameters for name in one if any(one[name] != other.get(name) for other in parameters)
+    }
+    urls = {replace_parameters(target, differing, ()) for target in targets}
+    return urls.pop() if len(urls) == 1 else ""
+
+
+def _previous_target(history: LinkHistory) -> str:
+    """Return the previous target. The result is empty if there is none, or if it was reverted and may be harmful."""
+    changes = [change.fields["target"] for change in history.changes if "target" in change.fields]
+    if not changes:
+        return ""
+    (previous, current), *earlier = changes
+    return "" if any(old == current for old, _ in earlier) else str(previous)

@@ -1,0 +1,282 @@
+"""A new target for many links, in the API and on the pages."""
+
+import re
+from html import unescape
+
+import httpx
+import pytest
+
+from tests.web.api import created, problem
+from tests.web.dashboard.pages import change, follow, found, hidden_fields, shorten, text_of
+from urlshortener.links import service
+from urlshortener.web.dashboard.links import target_form
+
+CHANGES = "/api/v1/urls/changes"
+OLD, NEW = "https://old.example/sale", "https://new.example/sale"
+
+
+async def location(client: httpx.AsyncClient, code: str) -> str:
+    return (await client.get(f"/{code}")).headers["Location"]
+
+
+async def confirm(browser: httpx.AsyncClient, preview: httpx.Response, url: str, **others: str) -> httpx.Response:
+    """Press the button that changes the links, with this URL in the field."""
+    [(path, content)] = re.findall('(?s)action="(/ui/change[^"]*)"(.*?)</form>', preview.text)
+    [previewed_target] = re.findall('name="previewed_target" value="([^"]*)"', content)
+    fields = {
+        "new_target": url,
+        "previewed_target": previewed_target,
+        "code": re.findall(r'name="code" value="(\w+)"', content),
+    }
+    return await browser.post(unescape(path), data={**hidden_fields(preview), **fields, **others})
+
+
+@pytest.fixture
+async def campaign(browser: httpx.AsyncClient) -> None:
+    """Three links with the tag `sale` and their code as the source, and one link without the tag."""
+    for code in ("mail", "print", "radio"):
+        await shorten(browser, f"{OLD}?utm_source={code}", code=code, tags="sale")
+    await shorten(browser, OLD, code="other")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        (f"{OLD}?page=2#top", NEW, NEW),
+        (f"{OLD}?utm_source=a%20b&page=2&utm_id=7", NEW, f"{NEW}?utm_source=a%20b&utm_id=7"),
+        (f"{OLD}?utm_source=a", f"{NEW}?page=3#end", f"{NEW}?page=3&utm_source=a#end"),
+        (f"{OLD}?utm_source=a&utm_campaign=b", f"{NEW}?utm_campaign=c", f"{NEW}?utm_campaign=c&utm_source=a"),
+        (f"{OLD}?utm_term=a&utm_term={{b}}", NEW, f"{NEW}?utm_term=a&utm_term={{b}}"),
+        (f"{OLD}#page?utm_source=a", " HTTPS://New.Example/sale ", NEW),
+    ],
+)
+async def test_a_link_keeps_the_utm_parameters_that_the_new_url_does_not_set(
+    shortener: httpx.AsyncClient, old: str, new: str, expected: str
+) -> None:
+    await created(shortener, code="cat", url=old)
+    assert await location(shortener, "cat") == old
+    for _ in range(2):
+        assert (await shortener.post(CHANGES, json={"codes": ["cat"], "change": {"url": new}})).status_code == 200
+        assert await location(shortener, "cat") == expected
+    assert len((await shortener.get("/api/v1/urls/cat/history")).json()["items"]) == 1
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        ("?page=2&utm_source=a#top", "", "?page=2&utm_source=a#top"),
+        ("?page=2&flag&id=1&id=2#top", "?page=3#end", "?page=3&flag&id=1&id=2#end"),
+        ("?q=a%20b+c&&", "#end", "?q=a%20b+c#end"),
+        ("#/route?x=1", "?page=3", "?page=3#/route?x=1"),
+        ("", "", ""),
+    ],
+)
+async def test_a_link_can_keep_its_other_parameters_and_its_fragment(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, old: str, new: str, expected: str
+) -> None:
+    await created(shortener, code="cat", url=OLD + old)
+    preview = await change(browser, action="set_target", new_target=NEW + new, keep_parameters="on", code="cat")
+    assert f"Will be: {NEW}{expected} " in text_of(preview)
+    await confirm(browser, preview, NEW + new, keep_parameters="on")
+    assert await location(shortener, "cat") == NEW + expected
+
+
+@pytest.mark.parametrize(("previewed", "sent", "expected"), [("", "on", f"{NEW}?page=2"), ("on", "", NEW)])
+async def test_a_checkbox_that_was_changed_after_the_preview_gets_another_preview(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, previewed: str, sent: str, expected: str
+) -> None:
+    await created(shortener, code="cat", url=f"{OLD}?page=2")
+    preview = await change(browser, action="set_target", new_target=NEW, keep_parameters=previewed, code="cat")
+    assert ("These parts of the URLs will be removed: page" in text_of(preview)) == (not previewed)
+    updated = text_of(await confirm(browser, preview, NEW, keep_parameters=sent))
+    assert f"Will be: {expected} " in updated
+    assert "The preview was out of date" in updated
+    assert await location(shortener, "cat") == f"{OLD}?page=2"
+
+
+async def test_every_step_of_a_long_change_keeps_the_parameters(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 1)
+    for code in ("cat", "dog"):
+        await created(shortener, code=code, url=f"{OLD}?pet={code}")
+    path = "/ui/change?domain=old.example"
+    preview = await change(browser, path, action="set_target", new_target=NEW, keep_parameters="on", all="yes")
+    await change(browser, path, **hidden_fields(await confirm(browser, preview, NEW, keep_parameters="on")))
+    assert [await location(shortener, code) for code in ("cat", "dog")] == [f"{NEW}?pet=cat", f"{NEW}?pet=dog"]
+
+
+@pytest.mark.parametrize(("keep", "text"), [("on", "keeps the parameters"), ("", "other parameters are removed")])
+async def test_the_second_confirmation_says_what_happens_to_the_parameters(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, keep: str, text: str
+) -> None:
+    await created(shortener, code="cat", url=OLD)
+    path = "/ui/change?domain=old.example"
+    preview = await change(browser, path, action="set_target", new_target=NEW, keep_parameters=keep, all="yes")
+    assert text in text_of(await confirm(browser, preview, NEW, keep_parameters=keep, total="0"))
+
+
+@pytest.mark.parametrize("url", ["", "javascript:alert(1)", "https://ana:secret@example.com/"])
+async def test_an_invalid_target_is_rejected(shortener: httpx.AsyncClient, url: str) -> None:
+    body = {"codes": ["cat"], "change": {"url": url}}
+    assert problem(await shortener.post(CHANGES, json=body)) == (422, "INVALID_URL", "url")
+
+
+async def test_no_link_is_changed_if_a_target_would_be_too_long(shortener: httpx.AsyncClient) -> None:
+    await created(shortener, code="ant", url=OLD)
+    await created(shortener, code="cat", url=f"{OLD}?utm_term={'a' * 5000}")
+    response = await shortener.post(CHANGES, json={"codes": ["ant", "cat"], "change": {"url": NEW + "b" * 5000}})
+    assert problem(response) == (422, "INVALID_BODY", "url")
+    assert "The target of cat would be longer" in response.text
+    assert await location(shortener, "ant") == OLD
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_the_new_targets_of_selected_links_are_shown_before_they_are_saved(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    form = await change(browser, action="set_target", code=["mail", "print"])
+    assert f"/mail {OLD}?utm_source=mail" in text_of(form)
+    assert follow(form, "Cancel") == "/ui?selected=mail&selected=print"
+
+    preview = await change(browser, action="set_target", new_target="new.example/sale", code=["mail", "print"])
+    assert f"/mail Now: {OLD}?utm_source=mail Will be: {NEW}?utm_source=mail" in text_of(preview)
+    assert await location(shortener, "mail") == f"{OLD}?utm_source=mail"
+
+    saved = await confirm(browser, preview, "new.example/sale")
+    assert "Changed the target of /mail, /print." in text_of(await browser.get(saved.headers["Location"]))
+    assert await location(shortener, "print") == f"{NEW}?utm_source=print"
+    assert await location(shortener, "radio") == f"{OLD}?utm_source=radio"
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_links_that_were_moved_together_can_be_moved_back(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    codes = ["mail", "print"]
+    await confirm(browser, await change(browser, action="set_target", new_target=NEW, code=codes), NEW)
+    await change(browser, action="add_tag", tag="moved", code=codes)
+    assert "Previous target" not in text_of(await change(browser, action="set_target", code=[*codes, "radio"]))
+    form = await change(browser, action="set_target", code=codes)
+    assert f"Previous target: {OLD} Use this URL" in text_of(form)
+    preview = await change(browser, action="set_target", new_target="", suggested_target=OLD, code=codes)
+    assert await location(shortener, "mail") == f"{NEW}?utm_source=mail"
+    await confirm(browser, preview, OLD)
+    assert await location(shortener, "mail") == f"{OLD}?utm_source=mail"
+    assert "Previous target" not in text_of(await change(browser, action="set_target", code=codes))
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_a_shared_target_can_be_edited_instead_of_typed_again(browser: httpx.AsyncClient) -> None:
+    codes = ["mail", "print"]
+    assert f"without UTM parameters: {OLD} Edit this URL" in text_of(
+        await change(browser, action="set_target", code=codes)
+    )
+    await confirm(browser, await change(browser, action="set_target", new_target=NEW, code=["mail"]), NEW)
+    assert "Current target" not in text_of(await change(browser, action="set_target", code=codes))
+
+
+async def test_the_previous_target_has_the_utm_parameters_that_all_links_shared(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    codes, new = ["mail", "print"], f"{NEW}?utm_campaign=autumn"
+    for code in codes:
+        await shorten(browser, f"{OLD}?utm_source={code}&utm_campaign=spring", code=code)
+    await confirm(browser, await change(browser, action="set_target", new_target=new, code=codes), new)
+    path, offer = "/ui/change?domain=new.example", f"Previous target: {OLD}?utm_campaign=spring Use"
+    assert offer in text_of(await change(browser, path, action="set_target", all="yes"))
+    monkeypatch.setattr(target_form, "LINKS_ON_A_PAGE", 1)
+    assert "Previous target" not in text_of(await change(browser, path, action="set_target", all="yes"))
+
+
+async def test_the_preview_warns_that_a_fragment_will_be_removed(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, f"{OLD}#/product/42", code="cat")
+    preview = await change(browser, action="set_target", new_target=NEW, code="cat")
+    assert "will be removed: #/product/42" in text_of(preview)
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_a_url_that_was_edited_after_the_preview_gets_another_preview(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    preview = await change(browser, action="set_target", new_target=NEW, code="other")
+    assert f"Will be: {NEW}/2" in text_of(await confirm(browser, preview, f"{NEW}/2"))
+    assert await location(shortener, "other") == OLD
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_a_link_that_is_missing_from_the_preview_is_not_changed(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    await change(browser, action="delete", code="other")
+    assert "Reload the page." in text_of(await change(browser, action="set_target", code="other"))
+    preview = await change(browser, action="set_target", new_target=NEW, code=["mail", "other"])
+    await change(browser, action="restore", code="other")
+    await confirm(browser, preview, NEW)
+    assert await found(browser, domain="new.example") == ["mail"]
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_all_links_that_match_get_a_new_target_in_steps(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
+    monkeypatch.setattr(target_form, "LINKS_ON_A_PAGE", 2)
+    path = "/ui/change?tag=sale"
+    preview = await change(browser, path, action="set_target", new_target=NEW, all="yes")
+    assert "match these filters: Tag: sale" in text_of(preview)
+    assert text_of(preview).count("Will be:") == 2
+    assert "Only the 2 newest links are shown." in text_of(preview)
+    assert "The links that are not shown also lose their other parameters" in text_of(preview)
+    progress = await confirm(browser, preview, NEW)
+    assert (await change(browser, path, **hidden_fields(progress))).status_code == 303
+    for code in ("mail", "print", "radio"):
+        assert await location(shortener, code) == f"{NEW}?utm_source={code}"
+    assert await location(shortener, "other") == OLD
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_a_new_target_must_be_confirmed_again_if_more_links_match(browser: httpx.AsyncClient) -> None:
+    path = "/ui/change?tag=sale"
+    preview = await change(browser, path, action="set_target", new_target=NEW, all="yes")
+    await change(browser, action="add_tag", tag="sale", code="other")
+    question = await confirm(browser, preview, NEW)
+    assert f"Change the target of 4 links? Tag: sale New target: {NEW}" in text_of(question)
+    await change(browser, path, **hidden_fields(question))
+    assert len(await found(browser, domain="new.example")) == 4
+
+
+@pytest.mark.usefixtures("campaign")
+@pytest.mark.parametrize("url", ["", "ftp://new.example/"])
+async def test_an_invalid_target_stays_in_the_form(browser: httpx.AsyncClient, url: str) -> None:
+    page = await change(browser, action="set_target", new_target=url, code="mail")
+    assert re.search(f'aria-invalid="true"[^>]* value="{url}"', page.text)
+    assert "previewed_target" not in page.text
+
+
+async def test_the_target_stays_in_the_form_if_the_confirmed_change_fails(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    url = NEW + "b" * 5000
+    await created(shortener, code="cat", url=OLD)
+    preview = await change(browser, action="set_target", new_target=url, code="cat")
+    await shortener.patch("/api/v1/urls/cat", json={"url": f"{OLD}?utm_term={'a' * 5000}"})
+    page = await confirm(browser, preview, url)
+    assert "The target of cat would be longer" in text_of(page)
+    assert re.search(f'aria-invalid="true"[^>]* value="{url}"', page.text)
+
+
+@pytest.mark.parametrize(("query", "marked"), [("?v=", "?v="), ("?v=" + "q" * 60, "?…" + "q" * 20)])
+async def test_the_preview_shows_a_difference_at_the_end_of_a_long_url(
+    browser: httpx.AsyncClient, query: str, marked: str
+) -> None:
+    url = OLD + "p" * 300 + query
+    await shorten(browser, f"{url}1", code="cat")
+    preview = await change(browser, action="set_target", new_target=f"{url}2", code="cat")
+    assert re.findall("<(?:del|ins)>([^<]*)", preview.text) == [f"{marked}1", f"{marked}2"]
+
+
+async def test_the_preview_says_if_a_target_stays_the_same(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, OLD, code="cat", title="Cats")
+    preview = await change(browser, action="set_target", new_target=OLD, code="cat")
+    assert f"/cat Cats No change: {OLD}" in text_of(preview)

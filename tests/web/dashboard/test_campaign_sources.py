@@ -1,0 +1,143 @@
+"""The table that adds up the clicks on links by the `utm_source` of their targets."""
+
+import csv
+import re
+from collections.abc import Mapping
+from datetime import timedelta
+
+import httpx
+import pytest
+
+from tests.web.conftest import Clock, access_event
+from tests.web.dashboard.pages import figures, follow, shorten, text_of
+from urlshortener.analytics.service import MAX_RANKED_LINKS
+from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+
+
+async def create_clicked_links(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, clicks_by_query: Mapping[str, int]
+) -> None:
+    codes = []
+    for number, (query, clicks) in enumerate(clicks_by_query.items()):
+        await shorten(browser, f"https://example.com/?{query}", code=f"link{number}", tags="sale")
+        codes += [f"link{number}"] * clicks
+    await stats.record([access_event(code, number, clock.at) for number, code in enumerate(codes)])
+
+
+def sources(page: httpx.Response) -> list[tuple[str, str]]:
+    table = page.text.partition("Campaign source (UTM)")[2].partition("</table>")[0]
+    return re.findall(r'<th scope="row">([^<]*).*?<td>(\d+)', table)
+
+
+@pytest.mark.parametrize("path", ["/ui/clicks", "/ui/tags/sale"])
+async def test_links_with_the_same_source_are_added_up(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
+) -> None:
+    clicks = {"utm_source=radio": 3, "utm_source=e%20mail": 2, "a=1&utm_source=e+mail": 2, "utm_medium=print": 5}
+    await create_clicked_links(browser, stats, clock, clicks)
+    page = await browser.get(path)
+    assert sources(page) == [("e mail", "4"), ("radio", "3"), ("Without a source", "5")]
+    assert "most clicked links are included" not in text_of(page)
+
+
+async def test_the_source_of_a_deleted_link_is_unknown(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_source=radio": 3, "utm_source=mail": 2})
+    await browser.post("/ui/links/link0", data={"delete": "yes"})
+    assert sources(await browser.get("/ui/clicks")) == [("mail", "2"), ("Other", "3")]
+
+
+async def test_the_table_is_left_out_if_no_link_has_a_source(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_medium=print": 1})
+    page = text_of(await browser.get("/ui/clicks"))
+    assert "Most clicked links" in page and "Campaign source" not in page
+
+
+async def test_the_table_says_if_it_has_only_the_most_clicked_links(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {f"utm_source=s{n}": 1 for n in range(MAX_RANKED_LINKS + 1)})
+    page = await browser.get("/ui/tags/sale")
+    assert sources(page)[8:] == [("Other", str(MAX_RANKED_LINKS - 8))]
+    assert f"Only the {MAX_RANKED_LINKS} most clicked links are included." in text_of(page)
+
+
+@pytest.mark.parametrize("path", ["/ui/clicks", "/ui/tags/sale"])
+@pytest.mark.parametrize("count", [MAX_RANKED_LINKS, MAX_RANKED_LINKS + 1])
+async def test_a_filtered_ranking_mentions_its_limit_only_if_clicks_are_missing(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str, count: int
+) -> None:
+    await create_clicked_links(browser, stats, clock, {f"n={n}": 1 for n in range(count)})
+    page = text_of(await browser.get(path, params={"source": "direct"}))
+    assert "Most clicked links" in page
+    assert ("The filter is applied only to" in page) == (count > MAX_RANKED_LINKS)
+
+
+@pytest.mark.parametrize("path", ["/ui/clicks", "/ui/tags/sale"])
+async def test_the_download_has_more_links_than_the_table(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
+) -> None:
+    clicks = {f"utm_source=mail&n={n}": 1 for n in range(MAX_RANKED_LINKS)} | {"utm_source==1": 3, "utm_medium=x": 2}
+    await create_clicked_links(browser, stats, clock, clicks)
+    page = await browser.get(path, params={"period": "today"})
+    table = await browser.get(follow(page, "Clicks by campaign source and day"))
+    assert list(csv.reader(table.text.removeprefix("\ufeff").splitlines())) == [
+        ["utm_source", "clicks", "2026-11-23"],
+        ["mail", str(MAX_RANKED_LINKS), str(MAX_RANKED_LINKS)],
+        ["'=1", "3", "3"],
+        ["", "2", "2"],
+    ]
+
+
+async def test_a_source_without_clicks_is_listed(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_source=radio": 0})
+    await shorten(browser, "https://example.com/?utm_source=mail", code="mail", tags="sale")
+    await stats.record([access_event("mail", 1, clock.at)])
+    page = await browser.get("/ui/tags/sale")
+    assert sources(page) == [("mail", "1"), ("radio", "0")]
+    assert "radio0 0%" in text_of(page)
+    assert "\nradio,0," in (await browser.get("/ui/tags/sale?csv=utm_source")).text
+
+
+async def test_a_large_tag_has_totals_that_include_clicks_too_old_for_a_period(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("urlshortener.web.dashboard.clicks.group_pages.MAX_LINKS_FOR_GRAPH", 2)
+    await create_clicked_links(browser, stats, clock, {"utm_source=tv": 0, "utm_source=mail": 2, "utm_source=radio": 1})
+    await stats.record([access_event("link2", 10 + n, clock.at - timedelta(days=400)) for n in range(3)])
+    await stats.record([access_event("link1", 20, clock.at, user_agent="curl/8.0")])
+    page = await browser.get(follow(await browser.get("/ui/tags/sale"), "All time"))
+    assert figures(page) == {"Clicks by people": "6"}
+    assert follow(page, "/link2") == "/ui/links/link2?period=all"
+    assert (await browser.get("/ui/tags/sale?period=all&csv=country")).status_code == 404
+    assert sources(page) == [("radio", "4"), ("mail", "2"), ("tv", "0")]
+    table = await browser.get(follow(page, "Clicks by campaign source"))
+    assert table.text.split() == ["\ufeffutm_source,clicks", "radio,4", "mail,2", "tv,0"]
+    table = await browser.get(follow(page, "Clicks by link"))
+    assert table.text.split()[1] == "link2,,https://example.com/?utm_source=radio,sale,4,"
+
+
+async def test_the_page_of_a_campaign_leads_to_its_links_without_the_tag(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/?utm_campaign=sale", code="untagged")
+    await shorten(browser, "https://example.com/sale", code="unrelated", tags="shop")
+    await create_clicked_links(browser, stats, clock, {"utm_campaign=Sale": 1})
+    found = await browser.get(follow(await browser.get("/ui/tags/sale"), "Search for links with this UTM campaign"))
+    assert "untagged" in found.text and "unrelated" not in found.text
+    assert "this UTM campaign" not in (await browser.get("/ui/tags/shop")).text
+
+
+@pytest.mark.parametrize(("query", "is_explained"), [("utm_source=radio", True), ("utm_medium=print", False)])
+async def test_referrers_are_explained_only_beside_campaign_sources(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, query: str, is_explained: bool
+) -> None:
+    await create_clicked_links(browser, stats, clock, {query: 1})
+    page = text_of(await browser.get("/ui/clicks"))
+    assert "Referrer" in page
+    assert ("the site that visitors came from" in page) == is_explained

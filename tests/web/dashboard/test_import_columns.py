@@ -1,0 +1,135 @@
+"""How an import uses unknown columns and campaign columns."""
+
+import re
+
+import httpx
+import pytest
+
+from tests.web.dashboard.imports import TableForm, check, corrected, create, send
+from tests.web.dashboard.pages import text_of
+
+
+@pytest.mark.parametrize("url", ["no address", ""])
+async def test_a_corrected_url_keeps_the_utm_parameters_of_its_row(browser: httpx.AsyncClient, url: str) -> None:
+    page = await check(browser, f"url,utm_source\n{url},mail")
+    fields = dict(TableForm(page.text).fields) | {"url": "example.com/a#top"}
+    [link] = await create(browser, list(fields.items()))
+    assert link["url"] == "https://example.com/a?utm_source=mail#top"
+
+
+@pytest.mark.parametrize(
+    ("second_row", "tag"), [("Winter Sale,", "winter sale"), ("Spring,", ""), (",", ""), ("Winter Sale,print", "")]
+)
+async def test_the_campaign_of_all_rows_is_suggested_as_a_tag(
+    browser: httpx.AsyncClient, second_row: str, tag: str
+) -> None:
+    page = await check(browser, f"url,utm_campaign,tags\nexample.com/a,Winter Sale,\nexample.com/b,{second_row}")
+    assert ("added_tags", tag) in TableForm(page.text).fields
+
+
+async def test_a_row_with_only_utm_parameters_has_an_error(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,utm_medium\nexample.com,email\n,email")
+    assert "1 link cannot be created yet: row 3" in text_of(page)
+    assert "The URL is missing." in text_of(page)
+
+
+async def test_utm_parameters_are_kept_in_rows_that_are_corrected_later(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,utm_source\nexample.com/a,mail\nno address,poster")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    _, link = await create(browser, corrected(rest, "no address", "example.com/b"))
+    assert link["url"] == "https://example.com/b?utm_source=poster"
+
+
+async def test_people_choose_how_unknown_columns_are_used(browser: httpx.AsyncClient) -> None:
+    table = "Website,Budget,Titel,Campaign\nhttps://example.com/,100,Sale,Spring"
+    page = await check(browser, table)
+    assert "Budget not used" in text_of(page)
+    assert ("tags", "Spring") in TableForm(page.text).fields
+    assert ("title", "") in TableForm(page.text).fields
+    [position] = re.findall(r'<label for="column-(\d)">Titel<', page.text)
+    page = await send(browser, [*corrected(page, "Spring", "Summer"), (f"column-{position}", "title")], check="yes")
+    assert ("tags", "Summer") in TableForm(page.text).fields
+    assert ("title", "Sale") in TableForm(page.text).fields
+    assert re.findall(r'<label for="column-\d">(\w+)<', page.text) == ["Budget"]
+
+
+async def test_chosen_columns_are_used_when_the_links_are_created(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, 'url,tags,Store,Channel,City\nhttps://example.com/,sale,"A, ""B""",poster,Bonn')
+    choices = [("column-0", "title"), ("column-1", "utm_medium"), ("column-2", "tags")]
+    created = await send(browser, [*TableForm(page.text).fields, *choices])
+    exported = await browser.get(created.headers["Location"] + "?csv")
+    assert 'https://example.com/?utm_medium=poster,"A, ""B""",0,,"bonn,sale"' in exported.text
+
+
+@pytest.mark.parametrize(
+    ("names", "name", "code"),
+    [("Name,Title", "cat", "cat"), ("Name,Title", "Anna", ""), ("Name,Note", "cat", ""), ("Name,Code", "cat", "dog")],
+)
+async def test_a_name_beside_a_title_can_be_the_code(
+    browser: httpx.AsyncClient, names: str, name: str, code: str
+) -> None:
+    page = await check(browser, f"url,{names}\nhttps://example.com/,{name},dog")
+    assert ("code", code) in TableForm(page.text).fields
+
+
+async def test_unknown_columns_are_kept_while_errors_are_corrected(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,Store\nhttps://example.com/,Bonn\nno address,Ulm")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    assert "no address\t\t\t\tUlm" in (await send(browser, TableForm(rest.text).fields, back="yes")).text
+    chosen = await send(browser, [*TableForm(rest.text).fields, ("column-0", "title")])
+    assert ("title", "Ulm") in TableForm(chosen.text).fields
+
+
+async def test_campaign_columns_are_added_to_the_url(browser: httpx.AsyncClient) -> None:
+    table = "url,UTM Source,Promotion,Tags\nhttps://example.com/a,poster,spring,print\n"
+    checked = await check(browser, table)
+    assert re.findall(r'<label for="column-\d">(\w+)<', checked.text) == ["Promotion"]
+    chosen = await send(browser, [*TableForm(checked.text).fields, ("column-0", "utm_campaign")], check="yes")
+    [link] = await create(browser, TableForm(chosen.text).fields)
+    assert link["url"] == "https://example.com/a?utm_source=poster&utm_campaign=spring"
+    assert link["tags"] == "print"
+
+
+@pytest.mark.parametrize(
+    ("names", "query", "tags"),
+    [
+        ("Source,Campaign", "?utm_source=a&utm_campaign=b", "b"),
+        ("Campaign medium,Campaign Name", "?utm_medium=a&utm_campaign=b", "b"),
+        ("utm_campaign,Campaign", "?utm_campaign=a", "b"),
+        ("Channel,Medium", "?utm_source=a&utm_medium=b", ""),
+        ("Title,Campaign", "", "b"),
+        ("Source,Title", "", ""),
+    ],
+)
+async def test_an_ambiguous_name_is_a_campaign_column_only_if_there_is_another_one(
+    browser: httpx.AsyncClient, names: str, query: str, tags: str
+) -> None:
+    page = await check(browser, f"url,{names}\nhttps://example.com/,a,b")
+    [link] = await create(browser, TableForm(page.text).fields)
+    assert (link["url"], link["tags"]) == (f"https://example.com/{query}", tags)
+
+
+@pytest.mark.parametrize("names", ["Start,End", "Start date,end_date", "First day,Valid until"])
+async def test_dates_can_have_the_labels_of_the_page(browser: httpx.AsyncClient, names: str) -> None:
+    page = await check(browser, f"url,{names}\nhttps://example.com/,2030-01-01,2030-02-01")
+    assert {("starts_at", "2030-01-01"), ("expires_at", "2030-02-01")} <= set(TableForm(page.text).fields)
+
+
+@pytest.mark.parametrize(
+    ("source", "url"), [("old/page", "https://example.com/"), ("a", "https://example.com/?utm_source=b")]
+)
+async def test_a_source_column_is_not_added_if_it_has_paths_or_the_url_has_a_source(
+    browser: httpx.AsyncClient, source: str, url: str
+) -> None:
+    page = await check(browser, f"Source,Destination,Campaign\n{source},{url},")
+    [link] = await create(browser, TableForm(page.text).fields)
+    assert link["url"] == url
+
+
+@pytest.mark.parametrize(("language", "names"), [("ja", "リンク先,タイトル,タグ"), ("de", "Ziel,titel,Tags")])
+async def test_columns_can_have_the_names_that_the_page_shows(
+    browser: httpx.AsyncClient, language: str, names: str
+) -> None:
+    browser.headers["Accept-Language"] = language
+    page = await check(browser, f"{names}\nhttps://example.com/,Sale,spring")
+    assert {("title", "Sale"), ("tags", "spring")} <= set(TableForm(page.text).fields)

@@ -1,0 +1,58 @@
+"""The page with the links that an import has created."""
+
+import re
+
+import httpx
+import pytest
+
+from tests.web.conftest import Links
+from tests.web.dashboard.imports import TABLE, TableForm, check, finish, send
+from tests.web.dashboard.pages import text_of
+from urlshortener.links.own_hosts import own_hosts
+from urlshortener.links.validation import NewLink
+from urlshortener.principal import ADMIN
+
+
+async def test_new_links_can_be_downloaded_and_their_qr_codes_printed(browser: httpx.AsyncClient) -> None:
+    address = (await send(browser, TableForm((await check(browser, TABLE)).text).fields)).headers["Location"]
+    table = (await browser.get(f"{address}?csv")).text.splitlines()
+    assert table[0].startswith("\ufeffcode,short_url,url,title")
+    assert table[1].startswith("ant,http://s.example/ant,https://example.com/a,An ant")
+    page = await browser.get(f"{address}?qr")
+    assert page.text.count("QR code of") == 2
+
+
+@pytest.mark.parametrize("path", ["/ui/import/0123456789abcdef", "/ui/import/0"])
+async def test_an_unknown_table_has_no_page(browser: httpx.AsyncClient, path: str) -> None:
+    assert (await browser.get(path)).status_code == 404
+
+
+async def test_the_new_short_links_can_be_copied_with_or_without_their_titles(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code,title\nexample.com/a,ant,\nexample.com/b,bee,=1+1\n")
+    result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
+    assert re.findall(r'data-copy="([^"]*)" hidden>(Copy [^<]+)', result.text) == [
+        ("http://s.example/ant\nhttp://s.example/bee", "Copy all short links"),
+        ("\thttp://s.example/ant\r\n&#39;=1+1\thttp://s.example/bee", "Copy titles and short links"),
+    ]
+
+
+async def test_copied_links_line_up_with_the_table_if_rows_are_skipped(browser: httpx.AsyncClient) -> None:
+    rows = ["url,code,title", "no url,,", "example.com/a,ant,A", "no url,,", "", "example.com/b,bee,B"]
+    page = await check(browser, "\n".join(rows))
+    result = await browser.get((await finish(browser, page)).headers["Location"])
+    assert re.findall(r'data-copy="([^"]*)" hidden>Copy [^<]+', result.text) == [
+        "http://s.example/ant\n\n\nhttp://s.example/bee",
+        "A\thttp://s.example/ant\r\n\t\r\n\t\r\nB\thttp://s.example/bee",
+    ]
+    assert "starting at row 3. Rows without a new link" in text_of(result) and "B (row 6)" in text_of(result)
+
+
+@pytest.mark.parametrize("suffixes", [("0000000000", "0000000001"), ("000002", "900000")])
+async def test_links_are_not_offered_for_copying_if_their_rows_are_unknown_or_far_apart(
+    browser: httpx.AsyncClient, links: Links, suffixes: tuple[str, str]
+) -> None:
+    for suffix in suffixes:
+        new = NewLink("https://example.com/", idempotency_key=f"page-{'0' * 16}-{suffix}")
+        await links.service.create(ADMIN, new, own_hosts((), ()))
+    text = text_of(await browser.get(f"/ui/import/{'0' * 16}"))
+    assert "2 links created" in text and "Copy all" not in text and "line up" not in text

@@ -1,0 +1,104 @@
+"""Finishing an import although some rows have errors."""
+
+import httpx
+
+from tests.web.dashboard.imports import TableForm, check, codes_in, corrected, finish, send
+from tests.web.dashboard.pages import shorten, text_of
+
+
+async def test_repeating_a_request_does_not_create_rows_with_errors(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nexample.com/a,same\nexample.com/b,same\nexample.com/c,cat")
+    for _ in range(2):
+        await send(browser, TableForm(page.text).fields, valid="yes")
+    assert codes_in(await browser.get("/ui")) == ["cat"]
+
+
+async def test_finishing_creates_the_corrected_rows(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nno address,ant\nno host,bee\nexample.com/c,cat")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    result = await finish(browser, rest, corrected(rest, "no address", "example.com/a"))
+    assert codes_in(await browser.get(result.headers["Location"])) == ["ant", "cat"]
+
+
+async def test_finishing_shows_a_row_again_if_its_correction_is_invalid(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nno address,ant\nno host,bee\nexample.com/c,cat")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    again = await finish(browser, rest, corrected(rest, "no address", "still no address"))
+    assert "1 link cannot be created yet: row 2." in text_of(again)
+    assert "Skip rows with errors and finish" in text_of(again) and "Edit as text" not in again.text
+    assert codes_in(await browser.get((await finish(browser, again)).headers["Location"])) == ["cat"]
+
+
+async def test_finishing_does_not_drop_a_valid_row_that_gets_an_error(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nno address,ant\nno host,bee\nexample.com/c,cat")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    checked = await send(browser, corrected(rest, "no address", "example.com/a"), check="yes")
+    assert "Skip rows with errors and create 1 link" in text_of(checked)
+    fields = [(name, "x" * 65 if name == "added_tags" else text) for name, text in TableForm(checked.text).fields]
+    assert "1 link cannot be created yet: row 2." in text_of(await finish(browser, checked, fields))
+
+
+async def test_rows_are_not_skipped_if_no_link_was_created(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url\nno address\nexample.com/c")
+    again = await finish(browser, page, corrected(page, "example.com/c", ""))
+    assert "No links were created. 1 link cannot be created yet: row 2." in text_of(again)
+    assert 'name="finish"' not in again.text
+
+
+async def test_a_row_can_be_skipped_after_a_column_was_assigned(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,Foo,utm_source\nno address,a,mail\nexample.com/c,b,mail")
+    page = await send(browser, [*TableForm(page.text).fields, ("column-0", "note")], check="yes")
+    assert (await finish(browser, page)).status_code == 303
+
+
+async def test_a_row_with_a_line_break_can_be_skipped(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, 'url,note\r\nno address,"one\r\ntwo"\r\nexample.com/c,x')
+    first, *others = TableForm(page.text).fields  # the parser ignores the text area of the first note
+    assert (await finish(browser, page, [first, ("note", "one\r\ntwo"), *others])).status_code == 303
+
+
+async def test_a_row_can_be_skipped_or_cleared_if_all_other_links_exist(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url,code\nexample.com/a,ant\nno address,")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    cleared = await send(browser, corrected(rest, "no address", ""))
+    for response in (await finish(browser, page), await finish(browser, rest), cleared):
+        assert "1 link already existed" in text_of(await browser.get(response.headers["Location"]))
+
+
+async def test_an_import_with_only_existing_links_and_cleared_rows_can_be_finished(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url,code\nexample.com/a,ant\nno address,")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    cleared = await send(browser, corrected(rest, "no address", ""), check="yes")
+    result = await browser.get((await finish(browser, cleared)).headers["Location"])
+    assert "1 link already existed" in text_of(result)
+
+
+async def test_more_invalid_rows_than_fit_on_a_page_can_be_skipped(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nexample.com/c,cat\n" + "no address,\n" * 1001)
+    for _ in range(2):
+        page = await send(browser, TableForm(page.text).fields, valid="yes")
+    progress = await finish(browser, page)
+    last = await send(browser, TableForm(progress.text).fields)
+    assert "1 link cannot be created yet: row 1,003." in text_of(last)
+    result = await browser.get((await finish(browser, last)).headers["Location"])
+    assert codes_in(result) == ["cat"]
+    assert "1,001 rows were skipped" in text_of(result)
+
+
+async def test_the_result_counts_rows_with_errors_and_existing_links_separately(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/a", code="ant")
+    page = await check(browser, "url,code\nexample.com/a,ant\nno address,\nno host,\nno domain,\nexample.com/c,")
+    for _ in range(2):  # repeating the request does not change the numbers
+        response = await finish(browser, page, corrected(page, "no host", "example.com/b"))
+        result = text_of(await browser.get(response.headers["Location"]))
+        assert "2 links created" in result
+        assert "1 link already existed" in result and "2 rows were skipped" in result
+
+
+async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nno address,\nexample.com/c,cat")
+    rest = await send(browser, TableForm(page.text).fields, valid="yes")
+    result = await send(browser, corrected(rest, "no address", ""))
+    assert codes_in(await browser.get(result.headers["Location"])) == ["cat"]

@@ -1,0 +1,141 @@
+"""The page for API keys, requested like from a browser without JavaScript."""
+
+import html
+import re
+import shlex
+from datetime import timedelta
+
+import httpx
+import pytest
+
+from tests.web.conftest import API_KEY, Clock
+from tests.web.dashboard.pages import shorten, text_of
+from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.sessions import Sessions
+from urlshortener.principal import ADMIN, Role
+
+
+def arguments_of(command: str) -> list[str]:
+    """Split a command in HTML as a shell would."""
+    return shlex.split(html.unescape(command).replace("\\\n", ""))
+
+
+async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncClient) -> None:
+    created = await browser.post("/ui/keys", data={"name": "Newsletter", "role": "viewer", "end": "2030-12-31"})
+    [ending] = set(re.findall(r"us_\w{33}(\w{4})\b", created.text))
+    assert "-X PATCH" not in created.text
+    page = await browser.get("/ui/keys")
+    assert "us_" not in page.text
+    assert 'href="http://s.example/docs"' in page.text
+    assert f"Newsletter …{ending} · Viewer" in text_of(page)
+    assert "created Nov 23, 2026 by admin, never used, valid until Dec 31, 2030" in text_of(page)
+    [key] = re.findall('name="revoke" value="([^"]*)"', page.text)
+    assert f"Revoke the key “Newsletter …{ending}”?" in text_of(await browser.post("/ui/keys", data={"revoke": key}))
+    assert "Newsletter" in text_of(await browser.get("/ui/keys"))
+    assert (await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"})).status_code == 303
+    valid, _, revoked = text_of(await browser.get("/ui/keys")).partition("Recently revoked keys")
+    assert "Newsletter" not in valid and f"Newsletter …{ending} revoked Nov 23, 2026" in revoked
+
+
+async def test_an_invalid_key_shows_the_form_again(browser: httpx.AsyncClient) -> None:
+    page = await browser.post("/ui/keys", data={"name": "a" * 65, "role": "admin"})
+    assert "name must have 1 to 64 characters." in text_of(page)
+    assert 'value="admin" selected' in page.text
+    page = await browser.post("/ui/keys", data={"name": "a", "end": "soon"})
+    assert "Choose a date first." in text_of(page)
+    page = await browser.post("/ui/keys", data={"name": "a", "end": "2020-01-01"})
+    assert "The expiry date must be in the future." in text_of(page)
+    assert (await browser.post("/ui/keys", data={"revoke": "x"})).status_code == 422
+
+
+async def test_the_command_beside_a_new_key_creates_a_link(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    page = await browser.post("/ui/keys", data={"name": "Newsletter", "role": "editor"})
+    [command] = re.findall("<pre>(.*?)</pre>", page.text, re.DOTALL)
+    _, url, _, key, _, content_type, _, body = arguments_of(command)
+    assert re.fullmatch(r"X-Api-Key: us_\w{37}", key)
+    assert f"-X PATCH http://s.example/api/v1/urls/CODE \\ -H '{key}'" in text_of(page)
+    headers = {"Content-Type": content_type.removeprefix("Content-Type: "), "X-Api-Key": API_KEY}  # its only key
+    assert (await shortener.post(url, headers=headers, content=body)).status_code == 201
+
+
+async def test_the_examples_change_a_link_and_read_its_clicks(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, analytics: httpx.AsyncClient
+) -> None:
+    await shorten(browser, "https://example.com/", code="CODE")
+    commands = re.findall('class="command"><code>(.*?)</code>', (await browser.get("/ui/keys")).text, re.DOTALL)
+    _, change, read = (arguments_of(command.replace("KEY", API_KEY)) for command in commands)
+    _, _, method, url, _, key, _, content_type, _, body = change
+    headers = dict(header.split(": ") for header in (key, content_type))
+    changed = await shortener.request(method, url, headers=headers, content=body)
+    assert changed.json()["original_url"] == "https://example.com/new"
+    _, url, _, key = read
+    assert key == f"X-Api-Key: {API_KEY}"
+    assert (await analytics.get(url, headers={"X-Api-Key": API_KEY})).json()["access_count"] == 0
+
+
+async def test_usual_expiry_dates_are_suggested(browser: httpx.AsyncClient, clock: Clock) -> None:
+    day = clock().date() + timedelta(days=90)
+    assert f'<option value="{day}" label="In 90 days">' in (await browser.get("/ui/keys")).text
+
+
+async def replacement_form(browser: httpx.AsyncClient, name: str) -> dict[str, str]:
+    """Press "Replace" for a key, and return the fields of the form."""
+    [url] = re.findall(f'href="([^"]+)" aria-label="Replace {re.escape(name)}"', (await browser.get("/ui/keys")).text)
+    page = await browser.get(url)
+    [role] = re.findall(r'value="(\w+)" selected', page.text)
+    return dict(re.findall(r'name="(name|end|replaces)"[^>]* value="([^"]*)"', page.text), role=role)
+
+
+async def test_a_key_is_replaced_by_one_with_the_same_role_and_lifetime(
+    browser: httpx.AsyncClient, clock: Clock
+) -> None:
+    await browser.post("/ui/keys", data={"name": "ci", "role": "viewer", "end": "2026-12-03"})
+    clock.advance(days=2)
+    form = await replacement_form(browser, "ci")
+    assert (form["name"], form["role"], form["end"]) == ("ci (2)", "viewer", "2026-12-05")
+    failed = await browser.post("/ui/keys", data={**form, "name": "ci"})
+    assert "a replacement for the key “ci”. The old key keeps working" in text_of(failed)
+    created = await browser.post("/ui/keys", data=form)
+    assert "The old key still works" in created.text and 'name="replaces"' not in created.text
+    [old] = re.findall('name="revoke" value="([^"]*)">Revoke the old key', created.text)
+    assert "Revoke the key “ci …" in text_of(await browser.post("/ui/keys", data={"revoke": old}))
+
+
+@pytest.mark.parametrize(
+    ("names", "suggested"),
+    [(["ci (9)"], "ci (10)"), (["ci", "ci (2)"], "ci (3)"), (["a" * 64], "a" * 60 + " (2)")],
+)
+async def test_a_replacement_gets_an_unused_name(browser: httpx.AsyncClient, names: list[str], suggested: str) -> None:
+    for name in names:
+        await browser.post("/ui/keys", data={"name": name, "role": "editor"})
+    form = await replacement_form(browser, names[0])
+    assert (form["name"], form["end"]) == (suggested, "")
+
+
+async def test_a_replacement_does_not_get_the_name_of_a_revoked_key(browser: httpx.AsyncClient) -> None:
+    created = await browser.post("/ui/keys", data={"name": "ci (2)", "role": "editor"})
+    [key] = re.findall('name="revoke" value="([^"]*)"', created.text)
+    await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"})
+    await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
+    assert (await replacement_form(browser, "ci"))["name"] == "ci (3)"
+
+
+async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncClient, clock: Clock) -> None:
+    await browser.post("/ui/keys", data={"name": "ci", "role": "viewer", "end": "2026-11-23"})
+    clock.advance(days=1)
+    form = await replacement_form(browser, "ci")
+    for page in (await browser.get(f"/ui/keys?replaces={form['replaces']}"), await browser.post("/ui/keys", data=form)):
+        assert "ci (2)" in page.text and "The old key" not in page.text
+
+
+async def test_the_last_use_of_a_key_is_shown_before_it_is_revoked(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
+) -> None:
+    keys = ApiKeys(sessions._database, clock)
+    key, _ = await keys.create(ADMIN, "ci", Role.EDITOR)
+    assert "Last used" not in text_of(await browser.post("/ui/keys", data={"revoke": str(key.id)}))
+    keys.last_uses.add(key.id, clock.at)
+    await keys.last_uses.save()
+    assert "Last used: Nov 23, 2026" in text_of(await browser.post("/ui/keys", data={"revoke": str(key.id)}))
