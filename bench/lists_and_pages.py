@@ -272,6 +272,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "25 links compared": comparison,
         "25 links compared by hour": f"{comparison}&period=today",
         "clicks of a tag from one source": f"/ui/tags/{_TAG}?source=Google",
+        "clicks of a tag in another time zone": f"/ui/tags/{_TAG}?zone=Asia/Tokyo",
         "total of a tag in the list of tags": f"/ui/tags/{_TAG}?period=30d&total=1",
         "activity of somebody who changed 1 link in 4": "/ui/activity?name=ana",
         "activity of a link": f"/ui/activity?link={traffic.code_of(count)}",

@@ -69,9 +69,26 @@ class Calendar:
         """The time before which quarter-hours may have been deleted."""
         return self.now() - self.retention.quarter_hours
 
+    def first_day_in(self, zone: tzinfo) -> date:
+        """Return the first day of another zone that can be added up from quarter-hours, for links and for groups."""
+        oldest = start_of_day(max(self.first_single_day, self.first_series_day), self.zone)
+        day = oldest.astimezone(zone).date()
+        return day if start_of_day(day, zone) >= oldest else day + _DAY
+
     def times(self, period: Period) -> tuple[datetime, datetime]:
         """Return when a period begins and ends."""
         return start_of_day(period.start, self.zone), start_of_day(period.end, self.zone)
+
+    def end_of_comparison(self, period: Period, before: Period) -> datetime:
+        """Return the current time of day on the last day of `before`, or the end of `before` if `period` has ended.
+
+        If `before` has no matching day (March 30 compared with February), return its end. If daylight saving time
+        skipped this time of day, the result is later by the skipped interval, usually one hour.
+        """
+        now, end = self.now().astimezone(self.zone), start_of_day(before.end, self.zone)
+        if period.end <= now.date():
+            return end
+        return min(end, datetime.combine(before.start + (now.date() - period.start), now.timetz()).astimezone(UTC))
 
     def period(self, start: date | None = None, end: date | None = None) -> Period:
         """Return the requested period, extended to whole months where days have been merged into months.

@@ -3,8 +3,8 @@
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta, tzinfo
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta, tzinfo
 from itertools import islice
 
 from urlshortener.analytics.access_record import day_number, quarter_hours_between
@@ -133,7 +133,7 @@ class AnalyticsService:
         """Return the start of each hour of the last day, and the clicks by people on the links of all spaces."""
         now, names = self.calendar.now(), [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
         buckets = make_buckets("hour", now - _DAY, now, self.calendar.zone)
-        found = [await self._count_people(name, "hour", buckets, buckets.end) for name in names]
+        found = [await self._count_people(name, buckets, buckets.end, by_day_record=False) for name in names]
         return [(hour[0][0], sum(count for _, count in hour)) for hour in zip(*found, strict=True)]
 
     async def only_in(self, space: str, codes: Sequence[str]) -> Sequence[str]:
@@ -347,19 +347,30 @@ class AnalyticsService:
         return await self._count(code, buckets, before, with_bots=with_bots)
 
     async def people_series(
-        self, code: str | LinkGroup, interval: Interval, period: Period, *, before: Period | None = None
+        self,
+        code: str | LinkGroup,
+        interval: Interval,
+        period: Period,
+        *,
+        before: Period | None = None,
+        zone: tzinfo | None = None,
     ) -> Series:
         """Return the clicks by people in each hour or day of a period.
 
         `before` is the period to compare with. If `period` has not ended, only the same part of `before` is counted.
+        Days begin in `zone`, or else in the zone of the calendar. With a `zone`, neither period may begin before
+        `calendar.first_day_in(zone)`.
         """
-        buckets = make_buckets(interval, *self.calendar.times(period), self.calendar.zone)
-        series = await self._count_people(code, interval, buckets, buckets.end)
+        calendar = replace(self.calendar, zone=zone) if zone else self.calendar
+        by_day_record = interval == "day" and zone is None
+        buckets = make_buckets(interval, *calendar.times(period), calendar.zone)
+        series = await self._count_people(code, buckets, buckets.end, by_day_record=by_day_record)
         if before is None or not self._is_within_series_retention(before):
             return Series(series)
-        earlier = make_buckets(interval, *self.calendar.times(before), self.calendar.zone)
-        end = self._end_of_comparison(period, before)
-        return Series(series, [count for _, count in await self._count_people(code, interval, earlier, end)])
+        earlier = make_buckets(interval, *calendar.times(before), calendar.zone)
+        end = calendar.end_of_comparison(period, before)
+        previous = await self._count_people(code, earlier, end, by_day_record=by_day_record)
+        return Series(series, [count for _, count in previous])
 
     async def previous_clicks(
         self, codes: Collection[str], period: Period, before: Period | None
@@ -371,7 +382,7 @@ class AnalyticsService:
         """
         if before is None or not self.has_previous_clicks(before):
             return {}
-        days, end = before.day_numbers, self._end_of_comparison(period, before)
+        days, end = before.day_numbers, self.calendar.end_of_comparison(period, before)
         found = await self._reader.daily_clicks(codes, days)
         clicks = {code: _daily_people(found.get(code, {}), days) for code in codes}
         if end < start_of_day(before.end, self.calendar.zone):
@@ -388,17 +399,6 @@ class AnalyticsService:
     def _is_within_series_retention(self, period: Period) -> bool:
         return start_of_day(period.start, self.calendar.zone) >= self.calendar.first_series_time
 
-    def _end_of_comparison(self, period: Period, before: Period) -> datetime:
-        """Return the current time of day on the last day of `before`, or the end of `before` if `period` has ended.
-
-        If `before` has no matching day (March 30 compared with February), return its end. If daylight saving time
-        skipped this time of day, the result is later by the skipped interval, usually one hour.
-        """
-        now, end = self.calendar.now().astimezone(self.calendar.zone), start_of_day(before.end, self.calendar.zone)
-        if period.end <= now.date():
-            return end
-        return min(end, datetime.combine(before.start + (now.date() - period.start), now.timetz()).astimezone(UTC))
-
     async def daily_people_series(self, codes: Sequence[str], period: Period) -> Mapping[str, Series]:
         """Return the clicks by people on each day, by code. The period must not include merged months.
 
@@ -412,10 +412,13 @@ class AnalyticsService:
         }
 
     async def _count_people(
-        self, code: str | LinkGroup, interval: Interval, buckets: Buckets, end: datetime
+        self, code: str | LinkGroup, buckets: Buckets, end: datetime, *, by_day_record: bool
     ) -> Sequence[tuple[datetime, int]]:
-        """Return the clicks by people before `end`, which is in the last bucket."""
-        if interval == "hour" or not isinstance(code, LinkGroup):
+        """Return the clicks by people before `end`, which is in the last bucket.
+
+        Set `by_day_record` if each bucket covers the same time as a day record.
+        """
+        if not (by_day_record and isinstance(code, LinkGroup)):
             counts = await self._reader.quarter_hours(code, quarter_hours_between(buckets.start, end), with_bots=False)
             return sum_by_bucket(counts, buckets)
         # Reading the quarter-hours of many links is slow, so they are only used for a day that is not complete.

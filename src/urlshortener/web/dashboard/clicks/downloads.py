@@ -43,7 +43,7 @@ def download_clicks(clicks: Clicks | None, view: View, name: str, content: str, 
             rows = [{**row, "name": country_name(str(row[content]))} for row in rows]
     else:
         raise NotFound(Message("There is no such table."))
-    parts = [name, *(view.value if view.value and content == "clicks" else ()), content]
+    parts = [name, *(view.value if view.value and content == "clicks" else ()), content, str(view.zone or "")]
     return csv_download(to_csv({"items": rows}, columns), parts, period)
 
 

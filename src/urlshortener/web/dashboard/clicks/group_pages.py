@@ -161,12 +161,14 @@ class GroupPages:
 
     async def _show(self, request: Request, principal: Principal, view: View, group: LinkGroup | None) -> Response:
         """Return the page, a CSV file, or only the clicks for a page that is open."""
+        view, zone = self._clicks.in_requested_zone(view, request.query_params), reader_zone(request)
         if request.query_params.get("csv"):
             return await self._download(request, principal, view, group)
         subject = group or ALL_LINKS
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
         links = await find_links(self._links, principal, clicks.top_links if clicks else ())
-        part = await render_clicks(view, clicks, explanation, reader_zone(request), links=links)
+        switched = self._clicks.switch_zone(view, zone)
+        part = await render_clicks(view, clicks, explanation, zone, switched=switched, links=links)
         return await self._respond(request, view, group, part, links)
 
     async def _show_totals(self, request: Request, principal: Principal, view: View, group: LinkGroup) -> Response:
@@ -194,7 +196,7 @@ class GroupPages:
             clicks=part,
             view=view,
             periods={**self._clicks.group_periods(), ALL_TIME: Message("All time")} if group else PERIODS,
-            days=self._clicks.available_days(is_group=group is not None),
+            days=self._clicks.available_days(is_group=group is not None, zone=view.zone),
             group=group,
             is_period_replaced=group is not None and self._clicks.is_too_old_for_groups(request.query_params),
             is_renamed="renamed" in request.query_params,

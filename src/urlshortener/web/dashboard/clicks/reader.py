@@ -1,6 +1,7 @@
 """Shows the clicks on a link, on the links with a tag, or on all links: totals, graph, breakdowns and explanation.
 
-Days begin at midnight in the time zone of the service, so that all numbers on the page cover the same clicks.
+Days begin at midnight in the time zone of the service, so that all numbers on the page cover the same clicks. A view
+with another zone has no breakdowns, because they are only stored for whole days.
 """
 
 import asyncio
@@ -13,7 +14,7 @@ from datetime import date, datetime, timedelta, tzinfo
 
 from starlette.datastructures import QueryParams
 
-from urlshortener.analytics.breakdown import Breakdown
+from urlshortener.analytics.breakdown import Breakdown, break_down
 from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.day_archive import next_month
 from urlshortener.analytics.day_record import ALL_LINKS
@@ -22,6 +23,7 @@ from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.locations import Attribution, Locations
 from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService, Series
 from urlshortener.analytics.time_series import Interval, start_of_day
+from urlshortener.clock import find_zone
 from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import chart
@@ -169,8 +171,38 @@ class ClicksReader:
         self._explainer = explainer
         self._locations = locations
 
-    def available_days(self, *, is_group: bool) -> tuple[date, date]:
+    def in_requested_zone(self, view: View, query: QueryParams) -> View:
+        """Apply the query parameter `zone`. It is ignored if it is unknown, and for downloads other than the graph."""
+        zone = find_zone(query.get("zone", ""))
+        return self._in_zone(view, zone) if zone and query.get("csv", "") in ("", "clicks") else view
+
+    def switch_zone(self, view: View, reader_zone: tzinfo) -> View:
+        """Return the view in the reader's zone if possible, or in the service's zone if it already has another one."""
+        if view.zone is None:
+            return self._in_zone(view, reader_zone)
+        if view.dates and view.dates[0] > self._calendar.today:
+            return dataclasses.replace(view, zone=None, period="today", dates=None)
+        return dataclasses.replace(view, zone=None)
+
+    def _in_zone(self, view: View, zone: tzinfo) -> View:
+        """Return the view with days that begin in this zone, or the same view if that is impossible.
+
+        Another zone needs quarter-hours, so it does not work with a filter, for all time, or for old or future dates.
+        """
+        if view.value or view.all_time_start or str(zone) == str(self._calendar.zone):
+            return view
+        today = self._today(zone)
+        first = view.first_day(today)
+        return (
+            dataclasses.replace(view, zone=zone)
+            if first and self._calendar.first_day_in(zone) <= first <= today
+            else view
+        )
+
+    def available_days(self, *, is_group: bool, zone: tzinfo | None = None) -> tuple[date, date]:
         """Return the first and the last day that a view can have. `is_group` is true for a LinkGroup."""
+        if zone:
+            return self._calendar.first_day_in(zone), self._today(zone)
         return self._calendar.first_single_day if is_group else self._calendar.first_day, self._calendar.today
 
     def group_periods(self) -> Mapping[str, str]:
@@ -236,9 +268,10 @@ class ClicksReader:
 
     async def _read(self, view: View, subject: str | LinkGroup, period: Period, before: Period | None) -> Clicks:
         interval: Interval = "hour" if period.end - period.start == _DAY and view.value is None else "day"
+        zone = view.zone or self._calendar.zone
         series, breakdown, all_time, top_links = await asyncio.gather(
             self._read_series(view, subject, interval, period, before),
-            self._analytics.breakdown(subject, period),
+            break_down([], period) if view.zone else self._analytics.breakdown(subject, period),
             self._read_all_time(subject),
             self._top_links(view, subject, period),
         )
@@ -255,13 +288,13 @@ class ClicksReader:
             before,
             series,
             interval,
-            by_month(series, self._calendar.zone) if is_by_month else series,
-            self._calendar.zone,
+            by_month(series, zone) if is_by_month else series,
+            zone,
             breakdown,
             top_links,
-            self._locations.attribution,
+            None if view.zone else self._locations.attribution,
             _total_of(breakdown, view.value) if is_shortened else sum(count for _, count in series.buckets),
-            self._has_ended(period),
+            self._has_ended(view, period),
             self._calendar.now(),
             first_day if is_shortened else None,
             self._calendar.first_single_day if has_only_months else None,
@@ -281,7 +314,7 @@ class ClicksReader:
 
     async def _top_links(self, view: View, subject: str | LinkGroup, period: Period) -> Mapping[str, int]:
         group = subject if isinstance(subject, LinkGroup) else None
-        if group is None and subject != ALL_LINKS:
+        if view.zone or (group is None and subject != ALL_LINKS):
             return {}
         if view.value:
             return await self._analytics.top_links_by_value(group, *view.value, period, MAX_RANKED_LINKS)
@@ -301,18 +334,18 @@ class ClicksReader:
         """Return the period of a view, and the one to compare it with. Raises InvalidParameter like `read`."""
         if view.all_time_start is not None:
             return self._calendar.period(view.all_time_start), None
-        if view.dates is None:
-            start, days = days_of(view.period, self._calendar.today)
-            period = self._calendar.period(start)
-        else:
-            first, last = view.dates
-            period = self._calendar.period(first, min(last, date.max - _DAY) + _DAY)
-            days = (period.end - period.start).days
+        today = self._today(view.zone)
+        first, last = view.dates or (days_of(view.period, today)[0], today)
+        end = min(last, today) + _DAY
+        period = Period(first, end) if view.zone else self._calendar.period(first, end)
+        days = (period.end - period.start).days if view.dates else days_of(view.period, today)[1]
         try:
             before = Period(period.start - days * _DAY, period.end - days * _DAY)
-            if view.dates and self._is_calendar_month(period):
-                before = _month_before(period, has_ended=self._has_ended(period))
+            if view.dates and _is_calendar_month(period, today):
+                before = _month_before(period, has_ended=self._has_ended(view, period))
         except OverflowError:
+            return period, None
+        if view.zone and before.start < self._calendar.first_day_in(view.zone):
             return period, None
         if is_group:
             if period.start < self._calendar.first_single_day:
@@ -321,10 +354,6 @@ class ClicksReader:
                 return period, None
         return period, before
 
-    def _is_calendar_month(self, period: Period) -> bool:
-        """Whether a period is a whole month, or the current month so far."""
-        return period.start.day == 1 and period.end == min(next_month(period.start), self._calendar.today + _DAY)
-
     async def _read_series(
         self, view: View, subject: str | LinkGroup, interval: Interval, period: Period, before: Period | None
     ) -> Series:
@@ -332,13 +361,16 @@ class ClicksReader:
         if period.start >= period.end:
             return Series([])
         if view.value is None:
-            return await self._analytics.people_series(subject, interval, period, before=before)
+            return await self._analytics.people_series(subject, interval, period, before=before, zone=view.zone)
         # Filtered clicks are only stored by day, so a day that has not ended cannot be compared.
-        before = before if self._has_ended(period) else None
+        before = before if self._has_ended(view, period) else None
         return await self._analytics.value_series(subject, *view.value, period, before=before)
 
-    def _has_ended(self, period: Period) -> bool:
-        return period.end <= self._calendar.today
+    def _has_ended(self, view: View, period: Period) -> bool:
+        return period.end <= self._today(view.zone)
+
+    def _today(self, zone: tzinfo | None) -> date:
+        return self._calendar.now().astimezone(zone or self._calendar.zone).date()
 
 
 @asynccontextmanager
@@ -361,6 +393,11 @@ def _from_first_month_with_clicks(series: Series, zone: tzinfo) -> Series:
     first_click = next((at for at, count in series.buckets if count), series.buckets[0][0])
     start = start_of_day(first_click.astimezone(zone).date().replace(day=1), zone)
     return Series([(at, count) for at, count in series.buckets if at >= start])
+
+
+def _is_calendar_month(period: Period, today: date) -> bool:
+    """Whether a period is a whole month, or the current month so far."""
+    return period.start.day == 1 and period.end == min(next_month(period.start), today + _DAY)
 
 
 def _month_before(month: Period, *, has_ended: bool) -> Period:

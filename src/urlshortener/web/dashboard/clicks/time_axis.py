@@ -26,7 +26,7 @@ _NAMES = {"hour": Message("Hour"), "day": Message("Day"), "month": Message("Mont
 
 @dataclass(frozen=True, slots=True)
 class TimeAxis:
-    """The points of a graph. Hours are labelled in the reader's time zone, and days in that of the service."""
+    """The points of a graph. Hours are labelled in the reader's time zone, and days in `zone`."""
 
     starts: Sequence[datetime]  # of the points
     interval: str  # what a point stands for: `hour`, `day` or `month`

@@ -73,6 +73,7 @@ class View:
     dates: tuple[date, date] | None = None  # the first and the last day
     value: tuple[str, str] | None = None  # a dimension and a value: show only clicks with this value
     is_explained: bool = False
+    zone: tzinfo | None = None  # in which days begin, if it is not the zone of the service
     start: str = ""  # the name at which the list of tags begins
     is_sorted: bool = False  # whether the list of tags is sorted by clicks
     codes: Sequence[str] = ()  # of the links that are compared
@@ -100,6 +101,8 @@ class View:
         query = view.period_parameters
         if view.value is not None:
             query[view.value[0]] = view.value[1]
+        if view.zone:
+            query["zone"] = view.zone
         if view.is_explained:
             query["why"] = "1"
         if view.start:

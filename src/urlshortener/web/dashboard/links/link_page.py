@@ -185,13 +185,19 @@ class LinkPages:
             self._links.history(principal, link.code, _MAX_CHANGES),
         )
         short_url = f"{self._public_url.of(request.scope)}/{link.code}" if link.destination.is_live(self._now()) else ""
-        target_changes = find_target_changes(history.changes, clicks, zone)
         part = await render_clicks(
-            view, clicks, explanation, zone, target_changes=target_changes, links={link.code: link}, short_url=short_url
+            view,
+            clicks,
+            explanation,
+            zone,
+            switched=self._clicks.switch_zone(view, zone),
+            target_changes=find_target_changes(history.changes, clicks, zone),
+            links={link.code: link},
+            short_url=short_url,
         )
         if is_partial(request):
             return refresh(request, part)
-        days = self._clicks.available_days(is_group=False)
+        days = self._clicks.available_days(is_group=False, zone=view.zone)
         periods = {**PERIODS, ALL_TIME: Message("All time")} if self._has_all_time(link) else PERIODS
         return await self._render(request, principal, link, history, "clicks", clicks=part, periods=periods, days=days)
 
@@ -246,7 +252,7 @@ class LinkPages:
         period = "today" if not age else "7d" if age < timedelta(days=7) else "30d"
         view = View.read(link_url(link.code), request.query_params, period, [*PERIODS, ALL_TIME])
         if view.period != ALL_TIME:
-            return view
+            return self._clicks.in_requested_zone(view, request.query_params)
         return replace(view, all_time_start=first_day) if self._has_all_time(link) else replace(view, period="12m")
 
     def _first_day(self, link: Link) -> date:
