@@ -22,11 +22,22 @@ BERLIN = ZoneInfo("Europe/Berlin")
         "12/31/2030",
         "12/31/30",
         "31-12-2030",
+        "31. Dezember 2030",
+        "31. Dez. 2030",
+        "2030年12月31日",
+        "2030年12月31日（火）",
+        "2030年12月31日 火曜日",
+        "２０３０／１２／３１",
     ],
 )
 def test_a_date_is_the_beginning_or_the_end_of_the_day(text: str) -> None:
     assert parse_time(text, BERLIN, is_end=False).astimezone(UTC) == datetime(2030, 12, 30, 23, tzinfo=UTC)
     assert parse_time(text, BERLIN, is_end=True).astimezone(UTC) == datetime(2030, 12, 31, 23, tzinfo=UTC)
+
+
+@pytest.mark.parametrize(("name", "month"), [("März", 3), ("Mar", 3), ("Mai", 5), ("Juni", 6), ("Okt.", 10)])
+def test_months_have_english_and_german_names(name: str, month: int) -> None:
+    assert parse_time(f"4. {name} 2030", UTC, is_end=False) == datetime(2030, month, 4, tzinfo=UTC)
 
 
 def test_the_last_possible_day_has_an_end() -> None:
@@ -46,6 +57,8 @@ def test_the_last_possible_day_has_an_end() -> None:
         "12/31/2030 6:05 PM",
         "12/31/30 6:05:00\u202fp.m.",
         "2030. 12. 31. 18:05",
+        "2030年12月31日 18:05",
+        "2030年12月31日(火)18時5分",
     ],
 )
 def test_a_time_without_a_time_zone_is_in_the_given_one(text: str) -> None:
@@ -68,7 +81,19 @@ def test_a_date_with_the_same_day_and_month_has_one_meaning() -> None:
 
 
 @pytest.mark.parametrize(
-    "text", ["soon", "47477", "31.02.2030", "2030-13-01", "31.12.", "2030-12-31 25:00", "18:00", "1/2.30"]
+    "text",
+    [
+        "soon",
+        "47477",
+        "31.02.2030",
+        "2030-13-01",
+        "31.12.",
+        "2030-12-31 25:00",
+        "18:00",
+        "1/2.30",
+        "12月31日",
+        "2030年12月31日 午後6時",
+    ],
 )
 def test_other_texts_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="is not a date"):
