@@ -79,6 +79,13 @@ class InvalidCode(InvalidRequest):
         super().__init__(detail, field)
 
 
+class RepeatedCode(InvalidCode):
+    """Several of the links that are created together have this code."""
+
+    def __init__(self, code: str) -> None:
+        super().__init__(Message("The code %(code)s is used for several links here.", code=code))
+
+
 class InvalidParameter(InvalidRequest):
     code = "INVALID_PARAMETER"
 

@@ -487,3 +487,26 @@ def test_admins_see_that_everything_works(chromium: Browser, system: System) -> 
         open_menu(page, "Administration").get_by_role("link", name="Health").click()
         expect(page.get_by_text("What was checked")).to_be_visible()
         assert "ADMIN_TOKEN" not in page.content()
+
+
+def test_the_link_to_the_backup_command_opens_its_section(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.get_by_role("link", name="Show the command").click()
+        expect(page.get_by_text("To save all data, replace")).to_be_in_viewport()
+
+
+def test_numbers_move_in_the_time_zone_of_the_reader(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    click(system, code)
+    with new_page(chromium, timezone_id="Asia/Tokyo") as page:
+        sign_in(page, system)
+        open_clicks(page, system, f"/ui/links/{code}?period=7d", 1)
+        page.get_by_role("link", name="Show the graph in your time zone").click()
+        expect(page.locator(".period")).to_contain_text("(Asia/Tokyo)")
+        found = Axe().run(page)
+        assert found.violations_count == 0, found.generate_report()
+        click(system, code)
+        expect(clicks_by_people(page)).to_have_text("2", timeout=20_000)
+        expect(page.locator(".period")).to_contain_text("(Asia/Tokyo)")

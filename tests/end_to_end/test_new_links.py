@@ -333,3 +333,16 @@ def test_the_url_of_an_import_stays_readable_beside_all_utm_columns(chromium: Br
         page.locator("form:has(#table) button").click()
         expect(page.locator("[name=utm_content]")).to_be_in_viewport(ratio=1)
         assert page.locator("[name=url]").evaluate("(field) => field.offsetWidth") > 180
+
+
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_a_row_of_an_import_is_left_out(chromium: Browser, system: System, has_scripts: bool) -> None:
+    with new_page(chromium, java_script_enabled=has_scripts) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.get_by_label("Copy the cells").fill(f"url\nno address\nexample.com/kept/{has_scripts}")
+        page.get_by_role("button", name="Preview the import").click()
+        page.get_by_label("Leave out this row, row 2").check()
+        page.locator("[data-create]").click()
+        expect(page.get_by_role("heading", name="1 link created")).to_be_visible()
+        expect(page.get_by_text("(row 3)")).to_be_visible()

@@ -13,10 +13,10 @@ from urlshortener.errors import (
     CodeTaken,
     Gone,
     InvalidBody,
-    InvalidCode,
     InvalidRequest,
     LinkExists,
     NotFound,
+    RepeatedCode,
 )
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
@@ -501,7 +501,7 @@ def _conflict(draft: Draft, taken: Mapping[str, Link], counts: Mapping[str, int]
             return LinkExists(link.code)
         return CodeTaken(link.code if link.space == draft.space else draft.code)
     if counts[fold_case(draft.code)] > 1:
-        return InvalidCode(Message("The code %(code)s is used for several links here.", code=draft.code))
+        return RepeatedCode(draft.code)
     return None
 
 

@@ -21,7 +21,7 @@ class TableForm(HTMLParser):
 
     def handle_starttag(self, tag: str, attributes: list[tuple[str, str | None]]) -> None:
         given = dict(attributes)
-        if tag == "input" and given.get("name"):
+        if tag == "input" and given.get("name") and given.get("type") != "checkbox":
             self.fields.append((given["name"] or "", given.get("value") or ""))
 
 

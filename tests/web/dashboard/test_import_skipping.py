@@ -1,5 +1,7 @@
 """Finishing an import although some rows have errors."""
 
+import re
+
 import httpx
 
 from tests.web.dashboard.imports import TableForm, check, codes_in, corrected, finish, send
@@ -102,3 +104,18 @@ async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncCl
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
     result = await send(browser, corrected(rest, "no address", ""))
     assert codes_in(await browser.get(result.headers["Location"])) == ["cat"]
+
+
+async def test_leaving_out_a_repeated_row_keeps_the_other_one_and_the_row_numbers(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code,Foo\nexample.com/a,ant,x\nexample.com/a,ant,y\nexample.com/c,cat,z")
+    assert re.findall(r'name="leave_out" value="(\d+)"', page.text) == ["0", "1"]
+    response = await send(browser, [*TableForm(page.text).fields, ("leave_out", "1"), ("column-0", "title")])
+    result = await browser.get(response.headers["Location"])
+    assert re.findall(r"/(\w+) (\w) \(row (\d)\)", text_of(result)) == [("ant", "x", "2"), ("cat", "z", "4")]
+
+
+async def test_a_code_is_repeated_even_if_the_other_row_has_an_error(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code,expires_at\nexample.com/a,ant,soon\nexample.com/b,ANT,\nexample.com/c,cat,")
+    assert "The expiry date: soon is not a date." in text_of(page)
+    assert "The code ANT is used for several links here." in text_of(page)
+    assert codes_in(await browser.get((await finish(browser, page)).headers["Location"])) == ["cat"]

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from urlshortener.errors import Gone, InvalidCode, InvalidRequest, KeyReused, LinkExists
+from urlshortener.errors import Gone, InvalidCode, InvalidRequest, KeyReused, LinkExists, RepeatedCode
 from urlshortener.link_key import fold_case
 from urlshortener.links.codes import check_new_code
 from urlshortener.links.link import Link
@@ -60,6 +60,24 @@ async def describe_errors(
     wanted = [(position, code) for position, code in codes.items() if "code" in messages[position]]
     candidates = await _find_candidates(links, principal, dict(wanted[:_MAX_SUGGESTIONS]), existing)
     return RowErrors(messages, await asyncio.to_thread(_choose_codes, candidates, table) if candidates else {})
+
+
+def find_repeated_codes(
+    table: LinkTable, new: Mapping[int, NewLink], errors: Collection[int]
+) -> dict[int, InvalidRequest]:
+    """Return an error for each valid row that has the same code as a row with an error.
+
+    Otherwise, skipping the rows with errors would silently decide which target gets the code.
+    """
+    if "code" not in table.columns:
+        return {}
+    column = table.columns.index("code")
+    codes = {fold_case(_read_code(table.rows[position][column])) for position in errors}
+    return {
+        position: RepeatedCode(row.code)
+        for position, row in new.items()
+        if position not in errors and row.code and fold_case(row.code) in codes
+    }
 
 
 async def _find_candidates(

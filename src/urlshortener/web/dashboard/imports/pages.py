@@ -23,7 +23,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import IMPORT
 from urlshortener.web.dashboard.forms import read_parts
-from urlshortener.web.dashboard.imports.errors import RowErrors, describe_errors
+from urlshortener.web.dashboard.imports.errors import RowErrors, describe_errors, find_repeated_codes
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import (
     ADVICE,
@@ -197,7 +197,7 @@ class ImportPages:
         except Unavailable:
             is_suggested = False
         text = await asyncio.to_thread(lambda: table.text)
-        return await _form(text, added_tags=None if is_suggested else table.added_tags)
+        return await _form(text, added_tags=None if is_suggested else table.added_tags, is_editing=True)
 
     async def _submit_part(
         self,
@@ -269,6 +269,7 @@ class ImportPages:
         new, errors = await _read_rows(request, table)
         found = await self._links.check_many(principal, list(new.values()), self._public_url.own_hosts(request.scope))
         errors |= {position: error for position, error in zip(new, found, strict=True) if error is not None}
+        errors |= find_repeated_codes(table, new, errors)
         taken = {
             position: error.taken
             for position, error in _errors_to_correct(errors).items()
@@ -313,9 +314,17 @@ def _existing_codes(errors: Mapping[int, InvalidRequest]) -> dict[int, str]:
     return {position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)}
 
 
-async def _form(text: str = "", error: str = "", *, added_tags: str | None = None) -> Response:
+async def _form(
+    text: str = "", error: str = "", *, added_tags: str | None = None, is_editing: bool = False
+) -> Response:
     return await render(
-        "import.html", text=text, error=error, added_tags=added_tags, max_bytes=_MAX_TABLE_BYTES, advice=ADVICE
+        "import.html",
+        text=text,
+        error=error,
+        added_tags=added_tags,
+        is_editing=is_editing,
+        max_bytes=_MAX_TABLE_BYTES,
+        advice=ADVICE,
     )
 
 

@@ -106,7 +106,10 @@ class LinkTable:
 
     @classmethod
     def from_form(cls, fields: Iterable[tuple[str, str]]) -> "LinkTable":
-        """Read the fields of the table on the page, and use unknown columns as chosen there. Raises InvalidBody."""
+        """Read the fields of the table on the page. Raises InvalidBody.
+
+        Unknown columns are used as chosen there. Rows that are left out become empty, so the others keep their numbers.
+        """
         form = defaultdict(list)
         for name, text in fields:
             form[name].append(text.strip().replace("\r\n", "\n"))  # browsers send each line break as CRLF
@@ -117,6 +120,7 @@ class LinkTable:
         lengths = {*map(len, cells.values()), *(len(column) - 1 for column in unknown)}
         if "url" not in cells or len(lengths) > 1 or len(cells["url"]) > MAX_ROWS:
             raise InvalidBody(Message("The form is not complete."))
+        _clear_rows(cells.values(), unknown, form["leave_out"])
         unused = []
         for place, column in enumerate(unknown):
             choice = "".join(form[f"column-{place}"])
@@ -228,6 +232,15 @@ def _read_column(text: str) -> Sequence[str]:
         return next(csv.reader([text]))
     except csv.Error:
         return []
+
+
+def _clear_rows(columns: Iterable[list[str]], unknown: Iterable[list[str]], positions: Iterable[str]) -> None:
+    """Clear the cells of the rows at these positions. Each `unknown` column begins with its name."""
+    cleared = set(positions)
+    if not cleared:
+        return
+    for start, column in [*((0, each) for each in columns), *((1, each) for each in unknown)]:
+        column[start:] = ["" if str(position) in cleared else cell for position, cell in enumerate(column[start:])]
 
 
 def _use_column(cells: dict[str, list[str]], name: str, column: Sequence[str]) -> None:
