@@ -138,6 +138,7 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
     _measure(run, f"{database}, download", pages, download, _SLOW_MS)
     _measure_views(run, database, api, pages, count)
     _measure_first_views(run, f"{database}, first view", pages)
+    _measure_first_views_in_another_zone(run, database, pages)
     _measure_updates(run, database, api, pages)
     _measure_changed_tags(run, database, api, pages)
     _measure_activity_after_bulk_change(run, database, api, pages)
@@ -199,6 +200,14 @@ def _measure_first_views(run: Run, what: str, service: Service) -> None:
     _add_p95(run, f"{what}: a tag", [took for times in rounds for took in times[2:]], _FAST_MS)
     _add_p95(run, f"{what}: a tag with 10 links, all time", [times[1] for times in rounds], _FAST_MS)
     _add_p95(run, f"{what}: a tag with 4,800 links", [times[0] for times in rounds], _FAST_MS)
+
+
+def _measure_first_views_in_another_zone(run: Run, database: str, service: Service) -> None:
+    for days in (7, 30):
+        paths = [f"/ui/tags/{tag}?period={days}d&zone=Asia/Tokyo" for tag in _TAGS] * (run.scaled(_FIRST_VIEWS) + 1)
+        _measure_together(
+            run, f"{database}, first view in another time zone: a tag, {days} days", service, paths, _FAST_MS
+        )
 
 
 def _measure_changed_tags(run: Run, database: str, api: Service, pages: Service) -> None:

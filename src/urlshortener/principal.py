@@ -32,6 +32,11 @@ class Principal:
     role: Role
     space: str = FIRST_SPACE  # whose links, tags and keys they may see
 
+    @property
+    def is_built_in_admin(self) -> bool:
+        """Whether this is the holder of ADMIN_TOKEN, who is named after the role."""
+        return self.name == ADMIN.name
+
     def has(self, role: Role) -> bool:
         """Return whether the principal has this role or a higher one."""
         return _ORDER.index(self.role) >= _ORDER.index(role)

@@ -343,6 +343,6 @@ def test_a_row_of_an_import_is_left_out(chromium: Browser, system: System, has_s
         page.get_by_label("Copy the cells").fill(f"url\nno address\nexample.com/kept/{has_scripts}")
         page.get_by_role("button", name="Preview the import").click()
         page.get_by_label("Leave out this row, row 2").check()
-        page.locator("[data-create]").click()
+        page.get_by_role("button", name="Create the new links" if has_scripts else "Create 2 links").click()
         expect(page.get_by_role("heading", name="1 link created")).to_be_visible()
         expect(page.get_by_text("(row 3)")).to_be_visible()

@@ -27,6 +27,7 @@ BERLIN = ZoneInfo("Europe/Berlin")
         "2030年12月31日",
         "2030年12月31日（火）",
         "2030年12月31日 火曜日",
+        "2030/12/31(火)",
         "２０３０／１２／３１",
     ],
 )
@@ -35,7 +36,9 @@ def test_a_date_is_the_beginning_or_the_end_of_the_day(text: str) -> None:
     assert parse_time(text, BERLIN, is_end=True).astimezone(UTC) == datetime(2030, 12, 31, 23, tzinfo=UTC)
 
 
-@pytest.mark.parametrize(("name", "month"), [("März", 3), ("Mar", 3), ("Mai", 5), ("Juni", 6), ("Okt.", 10)])
+@pytest.mark.parametrize(
+    ("name", "month"), [("März", 3), ("Mrz", 3), ("Mar", 3), ("Mai", 5), ("Juni", 6), ("Okt.", 10)]
+)
 def test_months_have_english_and_german_names(name: str, month: int) -> None:
     assert parse_time(f"4. {name} 2030", UTC, is_end=False) == datetime(2030, month, 4, tzinfo=UTC)
 
@@ -57,7 +60,9 @@ def test_the_last_possible_day_has_an_end() -> None:
         "12/31/2030 6:05 PM",
         "12/31/30 6:05:00\u202fp.m.",
         "2030. 12. 31. 18:05",
+        "31.12.2030 18:05 Uhr",
         "2030年12月31日 18:05",
+        "2030年12月31日 18時05分00秒",
         "2030年12月31日(火)18時5分",
     ],
 )
@@ -91,6 +96,7 @@ def test_a_date_with_the_same_day_and_month_has_one_meaning() -> None:
         "2030-12-31 25:00",
         "18:00",
         "1/2.30",
+        "2030-12-1²",
         "12月31日",
         "2030年12月31日 午後6時",
     ],

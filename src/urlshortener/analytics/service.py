@@ -133,7 +133,7 @@ class AnalyticsService:
         """Return the start of each hour of the last day, and the clicks by people on the links of all spaces."""
         now, names = self.calendar.now(), [in_space(ALL_LINKS, space) for space in await self._spaces.names()]
         buckets = make_buckets("hour", now - _DAY, now, self.calendar.zone)
-        found = [await self._count_people(name, buckets, buckets.end, by_day_record=False) for name in names]
+        found = [await self._count_people(name, buckets, buckets.end, use_day_records=False) for name in names]
         return [(hour[0][0], sum(count for _, count in hour)) for hour in zip(*found, strict=True)]
 
     async def only_in(self, space: str, codes: Sequence[str]) -> Sequence[str]:
@@ -362,14 +362,14 @@ class AnalyticsService:
         `calendar.first_day_in(zone)`.
         """
         calendar = replace(self.calendar, zone=zone) if zone else self.calendar
-        by_day_record = interval == "day" and zone is None
+        use_day_records = interval == "day" and zone is None
         buckets = make_buckets(interval, *calendar.times(period), calendar.zone)
-        series = await self._count_people(code, buckets, buckets.end, by_day_record=by_day_record)
+        series = await self._count_people(code, buckets, buckets.end, use_day_records=use_day_records)
         if before is None or not self._is_within_series_retention(before):
             return Series(series)
         earlier = make_buckets(interval, *calendar.times(before), calendar.zone)
         end = calendar.end_of_comparison(period, before)
-        previous = await self._count_people(code, earlier, end, by_day_record=by_day_record)
+        previous = await self._count_people(code, earlier, end, use_day_records=use_day_records)
         return Series(series, [count for _, count in previous])
 
     async def previous_clicks(
@@ -412,13 +412,13 @@ class AnalyticsService:
         }
 
     async def _count_people(
-        self, code: str | LinkGroup, buckets: Buckets, end: datetime, *, by_day_record: bool
+        self, code: str | LinkGroup, buckets: Buckets, end: datetime, *, use_day_records: bool
     ) -> Sequence[tuple[datetime, int]]:
         """Return the clicks by people before `end`, which is in the last bucket.
 
-        Set `by_day_record` if each bucket covers the same time as a day record.
+        Set `use_day_records` if each bucket covers the same time as a day record.
         """
-        if not (by_day_record and isinstance(code, LinkGroup)):
+        if not (use_day_records and isinstance(code, LinkGroup)):
             counts = await self._reader.quarter_hours(code, quarter_hours_between(buckets.start, end), with_bots=False)
             return sum_by_bucket(counts, buckets)
         # Reading the quarter-hours of many links is slow, so they are only used for a day that is not complete.

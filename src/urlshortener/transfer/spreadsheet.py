@@ -138,7 +138,7 @@ def _link(columns: Sequence[str | None], cells: Sequence[str], zone: tzinfo) -> 
         try:
             values[field] = _PARSERS[field](unescape_formula(cell), zone)
         except ValueError as error:
-            raise InvalidBody(Message("%(field)s: %(reason)s", field=field, reason=error.args[0]), field) from None
+            raise InvalidBody(Message("%(column)s: %(reason)s", column=field, reason=error.args[0]), field) from None
     if not values.pop("enabled", True):
         raise InvalidBody(Message("enabled must be true or empty, because new links are always enabled."), "enabled")
     if "url" not in values:

@@ -1,7 +1,6 @@
 """Parses dates and times as spreadsheet programs write them."""
 
 import re
-import unicodedata
 from datetime import date, datetime, time, timedelta, tzinfo
 
 from urlshortener.messages import Message
@@ -11,19 +10,27 @@ _ISO_TIME = re.compile(
 )
 _YEAR_FIRST = re.compile(r"(\d{4})([-/.]) ?(\d{1,2})\2 ?(\d{1,2})\.?", re.ASCII)
 _YEAR_LAST = re.compile(r"(\d{1,2})([-/.]) ?(\d{1,2})\2 ?(\d{4}|\d{2})", re.ASCII)
-_JAPANESE_DATE = re.compile(r"(\d{4})年 ?(\d{1,2})月 ?(\d{1,2})日(?: ?\(?[月火水木金土日](?:曜日)?\)?)?", re.ASCII)
-_JAPANESE_CLOCK = re.compile(r"(?<!\d)(\d{1,2})時(?:(\d{1,2})分)?$", re.ASCII)
+_FULL_WIDTH_TO_ASCII = {code + 0xFEE0: code for code in range(0x21, 0x7F)}
+_JAPANESE_DATE = re.compile(r"(\d{4})年 ?(\d{1,2})月 ?(\d{1,2})日", re.ASCII)
+_JAPANESE_WEEKDAY = re.compile(r"\([月火水木金土日]\)|[月火水木金土日]曜日")
+_JAPANESE_CLOCK = re.compile(r"(?<!\d)(\d{1,2})時(?:(\d{1,2})分(?:(\d{1,2})秒)?)?$", re.ASCII)
 _DAY_AND_MONTH = re.compile(r"(?P<day>\d{1,2})\.?[ -](?P<month>[a-zä]{3,})\.?,?[ -](?P<year>\d{4})", re.ASCII)
 _MONTH_AND_DAY = re.compile(r"(?P<month>[a-z]{3,})\.? (?P<day>\d{1,2}),? (?P<year>\d{4})", re.ASCII)
-# fmt: off
-_MONTHS = (
-    "january", "february", "march", "april", "may", "june",
-    "july", "august", "september", "october", "november", "december",
-    "januar", "februar", "märz", "april", "mai", "juni",
-    "juli", "august", "september", "oktober", "november", "dezember",
+_MONTHS = (  # English and German; any beginning of at least three letters is accepted
+    ("january", "januar"),
+    ("february", "februar"),
+    ("march", "märz", "mrz"),
+    ("april",),
+    ("may", "mai"),
+    ("june", "juni"),
+    ("july", "juli"),
+    ("august",),
+    ("september",),
+    ("october", "oktober"),
+    ("november",),
+    ("december", "dezember"),
 )
-# fmt: on
-_CLOCK = re.compile(r",? (\d{1,2})[:.](\d\d)(?:[:.](\d\d))?(?: ?([ap])\.?m\.?)?$", re.ASCII | re.IGNORECASE)
+_CLOCK = re.compile(r",? (\d{1,2})[:.](\d\d)(?:[:.](\d\d))?(?: ?([ap])\.?m\.?|\suhr)?$", re.ASCII | re.IGNORECASE)
 
 
 def parse_time(text: str, zone: tzinfo, *, is_end: bool) -> datetime:
@@ -33,12 +40,12 @@ def parse_time(text: str, zone: tzinfo, *, is_end: bool) -> datetime:
     text contains a time zone. Raises ValueError if the text is not a time, or can mean different days. The message of
     the error is a sentence for users.
     """
-    text = " ".join(unicodedata.normalize("NFKC", text).split())  # Japanese text may have full-width digits
+    text = " ".join(text.translate(_FULL_WIDTH_TO_ASCII).split())
     try:
         if _ISO_TIME.fullmatch(text):
             at = datetime.fromisoformat(text.upper())
             return at if at.tzinfo else at.replace(tzinfo=zone)
-        plain = _in_numbers(text)
+        plain = _rewrite_japanese(text)
         clock = _CLOCK.search(plain)
         day = _parse_date(plain[: clock.start()] if clock else plain)
         if clock:
@@ -62,17 +69,18 @@ class AmbiguousDate(ValueError):
     """A date that means different days in different countries."""
 
 
-def _in_numbers(text: str) -> str:
-    """Rewrite a Japanese date or time, such as 2030年12月31日(火) 18時5分, as 2030-12-31 18:05."""
-    text = _JAPANESE_DATE.sub(r"\1-\2-\3 ", text)
-    return " ".join(_JAPANESE_CLOCK.sub(lambda found: f"{found[1]}:{int(found[2] or 0):02}", text).split())
+def _rewrite_japanese(text: str) -> str:
+    """Rewrite a Japanese date or time, such as 2030年12月31日(火) 18時5分, as 2030-12-31 18:05:00."""
+    text = _JAPANESE_DATE.sub(r"\1-\2-\3 ", _JAPANESE_WEEKDAY.sub(" ", text))
+    text = _JAPANESE_CLOCK.sub(lambda clock: ":".join(part.zfill(2) for part in clock.groups("0")), text)
+    return " ".join(text.split())
 
 
 def _parse_date(text: str) -> date:
     if found := _YEAR_FIRST.fullmatch(text):
         return date(int(found[1]), int(found[3]), int(found[4]))
     if found := _DAY_AND_MONTH.fullmatch(text.lower()) or _MONTH_AND_DAY.fullmatch(text.lower()):
-        month = [name.startswith(found["month"]) for name in _MONTHS].index(True) % 12 + 1
+        month = [any(name.startswith(found["month"]) for name in names) for names in _MONTHS].index(True) + 1
         return date(int(found["year"]), month, int(found["day"]))
     found = _YEAR_LAST.fullmatch(text)
     if not found:

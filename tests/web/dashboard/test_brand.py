@@ -91,9 +91,9 @@ async def test_without_a_logo_the_sign_in_page_shows_our_icon(
     assert re.search(f"<header>.*icon.svg[^>]*>{shown}<", (await browser.get("/ui/sign-in")).text)
 
 
-@pytest.mark.parametrize("color", ["red", "0a5d3", "0a5d3a;}*{display:none"])
-async def test_only_valid_colors_have_a_style_sheet(visitor: httpx.AsyncClient, color: str) -> None:
-    assert (await visitor.get(f"/ui/static/colors/{color}.css")).status_code == 404
+@pytest.mark.parametrize(("color", "status"), [("0a5d3a", 200), ("red", 404), ("0a5d3a;}*{display:none", 404)])
+async def test_only_valid_colors_have_a_style_sheet(visitor: httpx.AsyncClient, color: str, status: int) -> None:
+    assert (await visitor.get(f"/ui/static/colors/{color}.css")).status_code == status
 
 
 async def test_activity_shows_who_has_changed_the_branding(browser: httpx.AsyncClient, clock: Clock) -> None:

@@ -79,8 +79,8 @@ async def test_each_link_has_its_own_daily_clicks_without_bots(browser: httpx.As
     ("period", "days_ago", "row"),
     [
         ("period=today", 1, "/dog4 20 -80%"),
-        ("period=7d", 7, "/dog4 20 not comparable"),  # the first half of that period has no clicks
-        ("period=30d", 30, "/dog4 20 not comparable"),
+        ("period=7d", 7, "/dog4 20 no trend yet"),  # the first half of that period has no clicks
+        ("period=30d", 30, "/dog4 20 no trend yet"),
         ("from=2026-11-22&to=2026-11-22", 2, "/dog0 25 -100%"),
     ],
 )
@@ -164,11 +164,11 @@ async def test_the_page_gives_each_reason_for_a_missing_trend(
     for code in ("late", "rare"):
         await create_on(browser, clock, code, date(2026, 10, 9))  # the last day of the previous period's first half
     await archive.save(day_number(date(2026, 10, 20)), {"late": {CLICKS: 25}})
-    reasons = {"dog": "New links have no trend", "late": "clicks began late", "rare": "too few clicks"}
+    reasons = {"dog": "New links have no trend", "late": "first clicks late", "rare": "too few clicks"}
     for codes in (["late"], ["dog", "late"], ["late", "rare"], ["dog", "late", "rare"]):
         page = await browser.get("/ui/clicks/compare", params={"code": codes, "period": "30d"})
         assert [code for code, reason in reasons.items() if reason in page.text] == codes
-    assert "/dog4 0 new /late" in text_of(page) and "0 25 not comparable /rare" in text_of(page)
+    assert "/dog4 0 new /late" in text_of(page) and "0 25 no trend yet /rare" in text_of(page)
     assert "last 7 days" not in page.text, "that period has no trend either"
 
 
@@ -176,9 +176,7 @@ async def test_a_link_is_not_new_in_a_period_before_its_creation(browser: httpx.
     assert "/cat0 2 –" in text_of(await browser.get(f"{CAT_AND_DOG}&from=2026-11-11&to=2026-11-11"))
 
 
-@pytest.mark.parametrize(
-    ("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 not comparable /cat3 0 new")]
-)
+@pytest.mark.parametrize(("previous", "row"), [(0, "/dog24 89% /cat"), (5000, "/dog24 5,000 no trend yet /cat3 0 new")])
 async def test_the_last_7_days_are_suggested_if_they_give_a_link_its_only_trend(
     browser: httpx.AsyncClient, archive: DayArchive, previous: int, row: str
 ) -> None:

@@ -116,6 +116,20 @@ async def test_leaving_out_a_repeated_row_keeps_the_other_one_and_the_row_number
 
 async def test_a_code_is_repeated_even_if_the_other_row_has_an_error(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code,expires_at\nexample.com/a,ant,soon\nexample.com/b,ANT,\nexample.com/c,cat,")
-    assert "The expiry date: soon is not a date." in text_of(page)
+    assert "Valid until: soon is not a date." in text_of(page)
     assert "The code ANT is used for several links here." in text_of(page)
     assert codes_in(await browser.get((await finish(browser, page)).headers["Location"])) == ["cat"]
+
+
+async def test_a_row_that_was_pasted_twice_is_marked(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,Foo\nexample.com/a,x\nexample.com/a,y\nexample.com/a,x")
+    assert "would create another link: row 4 " in text_of(page) and "Same as row 2" in text_of(page)
+    assert re.findall(r'name="leave_out" value="(\d+)"', page.text) == ["2"]
+    assert "No errors found" not in page.text
+
+
+async def test_no_code_is_suggested_for_thousands_of_accents(browser: httpx.AsyncClient) -> None:
+    """Removing them takes quadratic time, and blocks the process."""
+    for accents, is_suggested in ((2, True), (5_000, False)):
+        page = await check(browser, "url,code\nexample.com/a,cafe" + "\u0301\u0316" * accents)
+        assert ("Use /cafe" in page.text) == is_suggested

@@ -1,7 +1,9 @@
 """Graphs whose days begin in the time zone of the reader."""
 
 import csv
+import html
 import io
+import re
 from collections import Counter
 from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
@@ -14,7 +16,7 @@ from tests.web.dashboard.pages import REFRESH, figures, follow, hidden_fields, s
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 
 PATHS = ["/ui/links/cat", "/ui/tags/pets", "/ui/clicks"]
-SWITCH, SWITCH_BACK = "Show the graph in your time zone", "Show them in that time zone"
+SWITCH, SWITCH_BACK = "Show the graph in your time zone", "Show the graph in the service’s time zone"
 
 
 @pytest.fixture
@@ -73,11 +75,24 @@ async def test_the_zone_is_kept_for_other_periods_updates_and_other_readers(brow
 
 
 @pytest.mark.usefixtures("times")
-async def test_switching_back_from_a_day_that_has_not_begun_for_the_service_shows_today(
-    browser: httpx.AsyncClient,
+@pytest.mark.parametrize("path", PATHS)
+async def test_all_links_work_on_a_day_that_has_not_begun_for_the_service(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
 ) -> None:
-    page = await browser.get("/ui/clicks?from=2026-11-24&to=2026-11-24&zone=Pacific/Kiritimati")
+    await stats.record([access_event("cat", 5000, clock.at)])
+    page = await browser.get(f"{path}?from=2026-11-24&to=2026-11-24&zone=Pacific/Kiritimati")
     assert "Nov 23, 2026" in text_of(await browser.get(follow(page, SWITCH_BACK)))
+    urls = set(map(html.unescape, re.findall('<a [^>]*href="(/ui/(?:links|tags|clicks)[^"]*)"', page.text)))
+    assert len(urls) > 10
+    assert [url for url in urls if (await browser.get(url)).status_code != 200] == []
+
+
+@pytest.mark.usefixtures("times")
+async def test_a_file_has_the_hours_of_the_zone_in_its_name(browser: httpx.AsyncClient) -> None:
+    browser.cookies["timezone"] = "Europe/Berlin"
+    response = await browser.get("/ui/links/cat?period=today&zone=Asia/Tokyo&csv=clicks")
+    assert "AsiaTokyo" in response.headers["Content-Disposition"]
+    assert response.text.splitlines()[1].startswith("2026-11-23 00:00,")
 
 
 @pytest.mark.usefixtures("times")

@@ -100,7 +100,7 @@ def _compressed_files() -> dict[str, bytes]:
 
 
 def static_route() -> Route:
-    """Serves scripts, styles and icons. Their URLs contain a hash of their content, so browsers may keep them."""
+    """Serve scripts, styles and icons. Their URLs contain a hash of their content, so browsers may keep them."""
     compressed = _compressed_files()
 
     async def static(request: Request) -> Response:
@@ -116,7 +116,7 @@ def static_route() -> Route:
 
 
 def color_route() -> Route:
-    """Serves styles that replace the accent color. The URL contains the color, so browsers may keep them."""
+    """Serve styles that replace the accent color. The URL contains the color, so browsers may keep them."""
 
     async def styles(request: Request) -> Response:
         brand = Brand(color=f"#{request.path_params['color']}")

@@ -31,7 +31,7 @@ def download_clicks(clicks: Clicks | None, view: View, name: str, content: str, 
         raise Unavailable(Message("The counts cannot be read at the moment."))
     columns, period = [content, "clicks"], clicks.period
     if content == "clicks":
-        rows = _graph_rows(clicks, reader_zone)
+        rows = _graph_rows(clicks, view.zone or reader_zone)
         if not rows:
             raise NotFound(Message("There is no such table."))
         period = Period(clicks.series_start or period.start, period.end)
@@ -63,9 +63,9 @@ def _safe_name(text: str) -> str:
     return "".join(filter(str.isalnum, text))[:40]
 
 
-def _graph_rows(clicks: Clicks, reader_zone: tzinfo) -> Sequence[dict[str, object]]:
+def _graph_rows(clicks: Clicks, zone_of_hours: tzinfo) -> Sequence[dict[str, object]]:
     interval, series = ("month", clicks.graph) if clicks.has_only_months else (clicks.interval, clicks.series)
-    zone = reader_zone if interval == "hour" else clicks.zone  # as on the page
+    zone = zone_of_hours if interval == "hour" else clicks.zone
     rows: list[dict[str, object]] = [
         {interval: at.astimezone(zone).strftime(_CSV_FORMATS[interval]), "clicks": count}
         for at, count in series.buckets

@@ -167,8 +167,8 @@ class GroupPages:
         subject = group or ALL_LINKS
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
         links = await find_links(self._links, principal, clicks.top_links if clicks else ())
-        switched = self._clicks.switch_zone(view, zone)
-        part = await render_clicks(view, clicks, explanation, zone, switched=switched, links=links)
+        other_view = self._clicks.in_other_zone(view, zone)
+        part = await render_clicks(view, clicks, explanation, zone, other_view=other_view, links=links)
         return await self._respond(request, view, group, part, links)
 
     async def _show_totals(self, request: Request, principal: Principal, view: View, group: LinkGroup) -> Response:
@@ -195,6 +195,7 @@ class GroupPages:
             message=tag_message(request.query_params),
             clicks=part,
             view=view,
+            view_in_service_zone=self._clicks.in_service_zone(view),
             periods={**self._clicks.group_periods(), ALL_TIME: Message("All time")} if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None, zone=view.zone),
             group=group,

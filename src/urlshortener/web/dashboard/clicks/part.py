@@ -20,20 +20,20 @@ async def render_clicks(
     explanation: Sequence[str],
     zone: tzinfo,
     *,
-    switched: View,
+    other_view: View,
     target_changes: Mapping[str, int] | None = None,
     links: Mapping[str, Link] | None = None,
     short_url: str = "",
 ) -> str:
     """Return the part as HTML, with a hash of its content.
 
-    `switched` is the result of `ClicksReader.switch_zone`, and `target_changes` that of `find_target_changes`. `links`
-    has the link of the page, or the most clicked links, by code. `short_url` is shown if there are no clicks yet.
+    `other_view` is the result of `ClicksReader.in_other_zone`, and `target_changes` that of `find_target_changes`.
+    `links` has the link of the page, or the most clicked links, by code. `short_url` is shown if it has no clicks yet.
     """
     part = await render_text(
         "clicks.html",
         view=view,
-        switched=switched,
+        other_view=other_view,
         shown=clicks,
         explanation=explanation,
         zone=zone,

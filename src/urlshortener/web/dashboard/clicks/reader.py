@@ -1,7 +1,7 @@
 """Shows the clicks on a link, on the links with a tag, or on all links: totals, graph, breakdowns and explanation.
 
 Days begin at midnight in the time zone of the service, so that all numbers on the page cover the same clicks. A view
-with another zone has no breakdowns, because they are only stored for whole days.
+with another zone has no breakdowns, because they are only stored for the service's days.
 """
 
 import asyncio
@@ -59,6 +59,7 @@ class Clicks:
     interval: Interval
     graph: Series  # like `series`, but by month if there are many days
     zone: tzinfo  # in which days begin
+    service_zone: tzinfo
     breakdown: Breakdown
     top_links: Mapping[str, int]  # code -> clicks; empty for a single link
     attribution: Attribution | None
@@ -176,11 +177,13 @@ class ClicksReader:
         zone = find_zone(query.get("zone", ""))
         return self._in_zone(view, zone) if zone and query.get("csv", "") in ("", "clicks") else view
 
-    def switch_zone(self, view: View, reader_zone: tzinfo) -> View:
-        """Return the view in the reader's zone if possible, or in the service's zone if it already has another one."""
-        if view.zone is None:
-            return self._in_zone(view, reader_zone)
-        if view.dates and view.dates[0] > self._calendar.today:
+    def in_other_zone(self, view: View, reader_zone: tzinfo) -> View:
+        """Switch a view from the service's zone to the reader's, if that is possible, or back."""
+        return self.in_service_zone(view) if view.zone else self._in_zone(view, reader_zone)
+
+    def in_service_zone(self, view: View) -> View:
+        """Return the view without its zone. Dates that have not begun for the service are replaced with today."""
+        if view.zone and view.dates and view.dates[0] > self._calendar.today:
             return dataclasses.replace(view, zone=None, period="today", dates=None)
         return dataclasses.replace(view, zone=None)
 
@@ -290,6 +293,7 @@ class ClicksReader:
             interval,
             by_month(series, zone) if is_by_month else series,
             zone,
+            self._calendar.zone,
             breakdown,
             top_links,
             None if view.zone else self._locations.attribution,
@@ -335,10 +339,14 @@ class ClicksReader:
         if view.all_time_start is not None:
             return self._calendar.period(view.all_time_start), None
         today = self._today(view.zone)
-        first, last = view.dates or (days_of(view.period, today)[0], today)
-        end = min(last, today) + _DAY
-        period = Period(first, end) if view.zone else self._calendar.period(first, end)
-        days = (period.end - period.start).days if view.dates else days_of(view.period, today)[1]
+        make_period = Period if view.zone else self._calendar.period  # other zones never include merged months
+        if view.dates is None:
+            start, days = days_of(view.period, today)
+            period = make_period(start, today + _DAY)
+        else:
+            first, last = view.dates
+            period = make_period(first, min(last, today) + _DAY)
+            days = (period.end - period.start).days
         try:
             before = Period(period.start - days * _DAY, period.end - days * _DAY)
             if view.dates and _is_calendar_month(period, today):

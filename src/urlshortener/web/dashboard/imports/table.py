@@ -8,7 +8,7 @@ import itertools
 import re
 import zlib
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
 
@@ -120,7 +120,9 @@ class LinkTable:
         lengths = {*map(len, cells.values()), *(len(column) - 1 for column in unknown)}
         if "url" not in cells or len(lengths) > 1 or len(cells["url"]) > MAX_ROWS:
             raise InvalidBody(Message("The form is not complete."))
-        _clear_rows(cells.values(), unknown, form["leave_out"])
+        if left_out := set(form["leave_out"]):
+            cells = {name: _cleared(column, left_out) for name, column in cells.items()}
+            unknown = [[name, *_cleared(column, left_out)] for name, *column in unknown]
         unused = []
         for place, column in enumerate(unknown):
             choice = "".join(form[f"column-{place}"])
@@ -175,6 +177,17 @@ class LinkTable:
         cells = dict(zip(self.columns, zip(*self.rows, strict=True), strict=True))
         campaigns = set(cells.get("utm_campaign", ()))
         return campaigns.pop() if len(campaigns) == 1 and not any(cells.get("tags", ())) else ""
+
+    @property
+    def repeated_rows(self) -> Mapping[int, int]:
+        """The rows that equal an earlier row, also in unknown columns. Maps each position to that row's number."""
+        first_numbers: dict[tuple[str, ...], int] = {}
+        repeated = {}
+        for position, (row, number) in enumerate(zip(self.rows, self.numbers, strict=True)):
+            first = first_numbers.setdefault((*row, *(column[position + 1] for column in self.unused)), number)
+            if any(row) and first != number:
+                repeated[position] = first
+        return repeated
 
     def first_part(self) -> "LinkTable":
         """Return the rows that one request handles."""
@@ -234,13 +247,9 @@ def _read_column(text: str) -> Sequence[str]:
         return []
 
 
-def _clear_rows(columns: Iterable[list[str]], unknown: Iterable[list[str]], positions: Iterable[str]) -> None:
-    """Clear the cells of the rows at these positions. Each `unknown` column begins with its name."""
-    cleared = set(positions)
-    if not cleared:
-        return
-    for start, column in [*((0, each) for each in columns), *((1, each) for each in unknown)]:
-        column[start:] = ["" if str(position) in cleared else cell for position, cell in enumerate(column[start:])]
+def _cleared(column: Sequence[str], positions: Container[str]) -> list[str]:
+    """Return a column in which the cells at these positions are empty."""
+    return ["" if str(position) in positions else cell for position, cell in enumerate(column)]
 
 
 def _use_column(cells: dict[str, list[str]], name: str, column: Sequence[str]) -> None:

@@ -190,7 +190,7 @@ class LinkPages:
             clicks,
             explanation,
             zone,
-            switched=self._clicks.switch_zone(view, zone),
+            other_view=self._clicks.in_other_zone(view, zone),
             target_changes=find_target_changes(history.changes, clicks, zone),
             links={link.code: link},
             short_url=short_url,

@@ -23,6 +23,12 @@ document.addEventListener("input", ({ target }) => {
   }
 });
 
+// If a row is left out, the number of new links changes too.
+document.addEventListener("input", ({ target }) => {
+  const button = target.matches("[name=leave_out]") && document.querySelector("[data-create]");
+  if (button) button.textContent = button.dataset.create;
+});
+
 // The error of a cell no longer applies after it is edited.
 document.addEventListener("input", ({ target }) => {
   if (!target.matches(".cells [aria-invalid]")) return;
