@@ -70,6 +70,10 @@ class LinkGroup:
     codes: frozenset[str]
     is_capped: bool = False  # more than MAX_LINKS links have the tag, and these have the most clicks
 
+    def can_read_quarter_hours_quickly(self, age_days: int) -> bool:
+        """Whether the group is small, or its stored sums have the quarter-hours of a day that is this old."""
+        return len(self.codes) < _MIN_LINKS_TO_STORE or age_days <= _STORED_DAYS_IN_DETAIL
+
 
 @dataclass(slots=True)
 class _Entry:

@@ -121,3 +121,14 @@ async def test_an_impossible_zone_is_neither_offered_nor_used(
 async def test_a_previous_period_that_begins_in_a_merged_month_is_left_out(browser: httpx.AsyncClient) -> None:
     page = await browser.get("/ui/tags/pets?from=2026-10-01&to=2026-10-31&zone=Asia/Tokyo")
     assert "(Asia/Tokyo)" in text_of(page) and "Previous period" not in figures(page)
+
+
+@pytest.mark.usefixtures("times")
+@pytest.mark.parametrize(("period", "is_compared"), [("7d", True), ("30d", False)])
+async def test_a_large_tag_is_only_compared_with_recent_days(
+    browser: httpx.AsyncClient, period: str, is_compared: bool
+) -> None:
+    for _ in range(29):
+        await shorten(browser, "https://example.com/", tags="pets")
+    page = await browser.get(f"/ui/tags/pets?period={period}&zone=Asia/Tokyo")
+    assert "(Asia/Tokyo)" in text_of(page) and ("Previous period" in figures(page)) == is_compared

@@ -196,11 +196,9 @@ class ClicksReader:
             return view
         today = self._today(zone)
         first = view.first_day(today)
-        return (
-            dataclasses.replace(view, zone=zone)
-            if first and self._calendar.first_day_in(zone) <= first <= today
-            else view
-        )
+        if first is None or not self._calendar.first_day_in(zone) <= first <= today:
+            return view
+        return dataclasses.replace(view, zone=zone)
 
     def available_days(self, *, is_group: bool, zone: tzinfo | None = None) -> tuple[date, date]:
         """Return the first and the last day that a view can have. `is_group` is true for a LinkGroup."""
@@ -226,6 +224,9 @@ class ClicksReader:
         Raises InvalidParameter for dates that are in the future or whose counts have been deleted.
         """
         period, before = self.periods(view, is_group=isinstance(subject, LinkGroup))
+        if view.zone and before and isinstance(subject, LinkGroup):
+            age = self._calendar.today - before.start
+            before = before if subject.can_read_quarter_hours_quickly(age.days) else None
         try:
             async with asyncio.timeout(_MAX_SECONDS):
                 return await self._read(view, subject, period, before)
