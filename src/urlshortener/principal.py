@@ -34,8 +34,8 @@ class Principal:
 
     @property
     def is_built_in_admin(self) -> bool:
-        """Whether this is the holder of ADMIN_TOKEN, who is named after the role."""
-        return self.name == ADMIN.name
+        """Whether this is the holder of ADMIN_TOKEN, rather than a person or another key."""
+        return self == ADMIN
 
     def has(self, role: Role) -> bool:
         """Return whether the principal has this role or a higher one."""

@@ -179,7 +179,7 @@ def digest_of(token: str) -> bytes:
 
 
 def _belongs_to(principal: Principal) -> ColumnElement[bool]:
-    if principal == ADMIN:
+    if principal.is_built_in_admin:
         return sessions.c.person_id.is_(None)
     return sessions.c.person_id == select(people.c.id).where(people.c.email == principal.name).scalar_subquery()
 

@@ -83,3 +83,8 @@ async def test_a_taken_code_is_reported_together_with_another_error(
     page = await check(browser, f"url,code,expires_at\n{row}")
     assert ("/cat already leads to https://example.com/cat" in text_of(page)) == is_reported
     assert page.text.count('aria-invalid="true"') == 1 + is_reported
+
+
+async def test_an_error_names_its_column_by_the_heading(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,forward_path\nexample.com/a,perhaps")
+    assert "Subpages: must be true or false." in text_of(page)

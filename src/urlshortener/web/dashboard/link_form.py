@@ -27,7 +27,7 @@ from urlshortener.web.translation import translate
 _QUOTES = "<>\"'“”„‘’"
 _BEGINS_WITH_HOST = re.compile(r"[\w-]+(\.[\w-]+)+(:\d+)?([/?#]|$)")
 _MAX_ALTERNATIVES = 20  # to a code that is taken
-_MAX_CORRECTED_LENGTH = 256  # of a code; normalising thousands of accents would take seconds
+_MAX_LENGTH_FOR_SUGGESTIONS = 256  # normalising a code with thousands of accents would take seconds
 _MAX_URL_LENGTH = 80  # in an error message
 _LABELS = {
     "url": Message("The URL"),
@@ -38,7 +38,6 @@ _LABELS = {
     "starts_at": Message("The start date"),
     "expires_at": Message("The expiry date"),
 }
-_HEADINGS = {"starts_at": Message("Valid from"), "expires_at": Message("Valid until")}  # of columns in an import
 _TAG_CHECKBOXES = {"campaign_tag": "utm_campaign", "source_tag": "utm_source"}  # each turns a parameter into a tag
 
 NEW_LINK_FIELDS = (
@@ -96,7 +95,7 @@ def read_new_link(form: Mapping[str, str], renamed: Mapping[str, str]) -> NewLin
 
 def suggest_code(typed: str) -> str | None:
     """Return a valid code for a text with characters that are not allowed: `spring-fair` for `Spring Fair`."""
-    if len(typed) > _MAX_CORRECTED_LENGTH or (typed.isascii() and re.fullmatch(r"[\w-]*", typed)):
+    if len(typed) > _MAX_LENGTH_FOR_SUGGESTIONS or (typed.isascii() and re.fullmatch(r"[\w-]*", typed)):
         return None
     without_accents = re.sub("[\u0300-\u036f'’]", "", unicodedata.normalize("NFKD", typed).casefold())
     try:
@@ -271,10 +270,10 @@ def error_messages(error: InvalidRequest | None, fields: Collection[str]) -> dic
     return {error.field if error.field and error.field in fields else "": error_message(error)}
 
 
-def error_message(error: InvalidRequest) -> str:
-    """Return the translated message. The API's names of fields are replaced with their labels."""
+def error_message(error: InvalidRequest, **values: str) -> str:
+    """Return the translated message, with labels instead of the API's field names. `values` override placeholders."""
     field = error.field or ""
-    text = translate(error.message, field=_LABELS.get(field, field), column=_HEADINGS.get(field, field))
+    text = translate(error.message, field=_LABELS.get(field, field), **values)
     name, _, rest = text.partition(" ")
     return f"{_LABELS[name]} {rest.replace('expires_at', 'the expiry date')}" if name in _LABELS else text
 

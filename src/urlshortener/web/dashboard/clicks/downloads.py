@@ -63,9 +63,9 @@ def _safe_name(text: str) -> str:
     return "".join(filter(str.isalnum, text))[:40]
 
 
-def _graph_rows(clicks: Clicks, zone_of_hours: tzinfo) -> Sequence[dict[str, object]]:
+def _graph_rows(clicks: Clicks, hourly_zone: tzinfo) -> Sequence[dict[str, object]]:
     interval, series = ("month", clicks.graph) if clicks.has_only_months else (clicks.interval, clicks.series)
-    zone = zone_of_hours if interval == "hour" else clicks.zone
+    zone = hourly_zone if interval == "hour" else clicks.zone
     rows: list[dict[str, object]] = [
         {interval: at.astimezone(zone).strftime(_CSV_FORMATS[interval]), "clicks": count}
         for at, count in series.buckets

@@ -27,8 +27,9 @@ async def render_clicks(
 ) -> str:
     """Return the part as HTML, with a hash of its content.
 
-    `other_view` is the result of `ClicksReader.in_other_zone`, and `target_changes` that of `find_target_changes`.
-    `links` has the link of the page, or the most clicked links, by code. `short_url` is shown if it has no clicks yet.
+    `other_view` is the same view in the other time zone (`ClicksReader.in_other_zone`). `target_changes` is the result
+    of `find_target_changes`. `links` has the link of the page, or the most clicked links, by code. `short_url` is shown
+    as a link if there are no clicks yet.
     """
     part = await render_text(
         "clicks.html",

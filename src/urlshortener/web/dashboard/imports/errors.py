@@ -14,10 +14,9 @@ from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import unescape_formula
-from urlshortener.web.dashboard.imports.table import LinkTable
+from urlshortener.web.dashboard.imports.table import COLUMNS, LinkTable
 from urlshortener.web.dashboard.link_form import (
     error_message,
-    error_messages,
     numbered_codes,
     suggest_code,
     taken_code_error,
@@ -111,7 +110,8 @@ def _messages(error: InvalidRequest, cells: Mapping[str, str], conflict: Link | 
     """Return a row's error messages, keyed by the invalid column. If that is unknown, use the column of the URL."""
     if isinstance(error, KeyReused | Gone):
         return {"url": Message("A link was already created from this row. Change it in the list of links.")}
-    messages = {column or "url": message for column, message in error_messages(error, cells).items()}
+    column = error.field if error.field and error.field in cells else "url"
+    messages = {column: error_message(error, column=COLUMNS[column])}
     code = _read_code(cells.get("code", ""))
     if suggest_code(code):
         messages["code"] = Message("Use only A–Z, 0–9, - and _, without spaces.")

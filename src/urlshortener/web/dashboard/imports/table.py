@@ -180,7 +180,7 @@ class LinkTable:
 
     @property
     def repeated_rows(self) -> Mapping[int, int]:
-        """The rows that equal an earlier row, also in unknown columns. Maps each position to that row's number."""
+        """Maps the position of each repeated row to the number of its first occurrence. All columns are compared."""
         first_numbers: dict[tuple[str, ...], int] = {}
         repeated = {}
         for position, (row, number) in enumerate(zip(self.rows, self.numbers, strict=True)):

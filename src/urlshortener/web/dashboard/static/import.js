@@ -23,7 +23,7 @@ document.addEventListener("input", ({ target }) => {
   }
 });
 
-// If a row is left out, the number of new links changes too.
+// Once a row is left out, the number on the button is wrong, so remove it.
 document.addEventListener("input", ({ target }) => {
   const button = target.matches("[name=leave_out]") && document.querySelector("[data-create]");
   if (button) button.textContent = button.dataset.create;
