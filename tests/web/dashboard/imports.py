@@ -36,7 +36,7 @@ async def check(browser: httpx.AsyncClient, table: str) -> httpx.Response:
 async def create(browser: httpx.AsyncClient, fields: Fields) -> list[dict[str, str]]:
     """Submit a checked table, and return the rows of the CSV file with the new links."""
     created = await send(browser, fields)
-    exported = await browser.get(created.headers["Location"] + "?csv")
+    exported = await browser.get(created.headers["Location"], params="csv")
     return list(csv.DictReader(io.StringIO(exported.content.decode("utf-8-sig"))))
 
 

@@ -256,7 +256,7 @@ async def test_a_period_includes_the_clicks_that_are_too_old_for_the_graph(
         assert figures(filtered)["Clicks by people"] == "5"
         assert "The graph has no clicks before Sep 1, 2026" in text_of(filtered)
     table = await browser.get(f"{path}?from=2025-03-01&to=2026-11-23&source=Google&csv=clicks")
-    assert table.headers["Content-Disposition"].endswith("_2026-09-01_2026-11-23.csv")
+    assert table.headers["Content-Disposition"].endswith("_2026-09-01_2026-11-23_UTC.csv")
     assert "The graph has no clicks before" not in text_of(await browser.get(path))
 
 

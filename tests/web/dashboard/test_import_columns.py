@@ -7,6 +7,7 @@ import pytest
 
 from tests.web.dashboard.imports import TableForm, check, corrected, create, send
 from tests.web.dashboard.pages import text_of
+from urlshortener.web.dashboard.imports.table import COLUMNS
 
 
 @pytest.mark.parametrize("url", ["no address", ""])
@@ -133,3 +134,34 @@ async def test_columns_can_have_the_names_that_the_page_shows(
     browser.headers["Accept-Language"] = language
     page = await check(browser, f"{names}\nhttps://example.com/,Sale,spring")
     assert {("title", "Sale"), ("tags", "spring")} <= set(TableForm(page.text).fields)
+
+
+async def test_a_recognised_column_can_be_used_differently(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,Campaign name\nhttps://example.com/,Spring")
+    assert "Column “utm_campaign”" in text_of(page)
+    [link] = await create(browser, [*TableForm(page.text).fields, ("column-utm_campaign", "title")])
+    assert (link["url"], link["title"]) == ("https://example.com/", "Spring")
+
+
+async def test_two_columns_can_be_swapped(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code,title\nhttps://example.com/,Sale,ant")
+    choices = [("column-url", "url"), ("column-code", "title"), ("column-title", "code")]
+    [link] = await create(browser, [*TableForm(page.text).fields, *choices])
+    assert (link["code"], link["title"]) == ("ant", "Sale")
+
+
+@pytest.mark.parametrize("column", [name for name in COLUMNS if name != "url"])
+async def test_a_column_that_is_no_longer_used_is_kept(browser: httpx.AsyncClient, column: str) -> None:
+    page = await check(browser, f"url,{column}\nhttps://example.com/,Spring")
+    form = await send(browser, [*TableForm(page.text).fields, (f"column-{column}", "")], back="yes")
+    [text] = re.findall("<textarea[^>]*>\n(.*)</textarea>", form.text, re.DOTALL)
+    page = await check(browser, text)
+    assert (column, "Spring") not in TableForm(page.text).fields
+    [link] = await create(browser, [*TableForm(page.text).fields, ("column-0", "note")])
+    assert (link["url"], link["note"]) == ("https://example.com/", "Spring")
+
+
+async def test_a_table_whose_url_column_is_not_used_has_errors(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,title\nhttps://example.com/,Sale")
+    page = await send(browser, [*TableForm(page.text).fields, ("column-url", "")])
+    assert "The URL is missing." in text_of(page) and "former_url not used" in text_of(page)

@@ -3,9 +3,11 @@
 import re
 
 import httpx
+import pytest
 
 from tests.web.dashboard.imports import TableForm, check, codes_in, corrected, finish, send
 from tests.web.dashboard.pages import shorten, text_of
+from urlshortener.web.dashboard.imports.table import PART_ROWS
 
 
 async def test_repeating_a_request_does_not_create_rows_with_errors(browser: httpx.AsyncClient) -> None:
@@ -99,6 +101,15 @@ async def test_the_result_counts_rows_with_errors_and_existing_links_separately(
         assert "1 link already existed" in result and "2 rows were skipped" in result
 
 
+@pytest.mark.parametrize(
+    ("invalid", "rows"),
+    [(1, "(row 3)"), (2, "(row 3, row 4)"), (11, f"({', '.join(f'row {n}' for n in range(3, 13))} and others)")],
+)
+async def test_the_result_names_the_skipped_rows(browser: httpx.AsyncClient, invalid: int, rows: str) -> None:
+    page = await check(browser, "url\nexample.com/a" + "\nno address" * invalid)
+    assert rows in text_of(await browser.get((await finish(browser, page)).headers["Location"]))
+
+
 async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code\nno address,\nexample.com/c,cat")
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
@@ -126,6 +137,23 @@ async def test_a_row_that_was_pasted_twice_is_marked(browser: httpx.AsyncClient)
     assert "would create another link: row 4 " in text_of(page) and "Same as row 2" in text_of(page)
     assert re.findall(r'name="leave_out" value="(\d+)"', page.text) == ["2"]
     assert "No errors found" not in page.text
+
+
+async def test_all_repeated_rows_are_left_out_with_one_button(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code" + "\nexample.com/a,ant\nexample.com/b," * 3 + "\nexample.com/c,")
+    assert "Leave out 4 repeated rows" in text_of(page)
+    page = await send(browser, TableForm(page.text).fields, remove_repeated="yes")
+    assert "No errors found" in text_of(page) and "repeated row" not in text_of(page)
+    result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
+    assert re.findall(r"\(row (\d)\)", text_of(result)) == ["2", "3", "8"]
+
+
+async def test_repeated_rows_are_found_beyond_the_first_part(browser: httpx.AsyncClient) -> None:
+    rows = [f"example.com/{number}," for number in range(PART_ROWS - 1)]
+    page = await check(browser, "\n".join(["url,code", "example.com/,ant", *rows, "example.com/,ant", rows[0]]))
+    assert f"would create another link: row {PART_ROWS + 3:,} " in text_of(page)
+    page = await send(browser, TableForm(page.text).fields, remove_repeated="yes")
+    assert "Create 1,000 links" in text_of(page) and "repeated row" not in text_of(page)
 
 
 async def test_no_code_is_suggested_for_thousands_of_accents(browser: httpx.AsyncClient) -> None:

@@ -91,8 +91,23 @@ async def test_all_links_work_on_a_day_that_has_not_begun_for_the_service(
 async def test_a_file_has_the_hours_of_the_zone_in_its_name(browser: httpx.AsyncClient) -> None:
     browser.cookies["timezone"] = "Europe/Berlin"
     response = await browser.get("/ui/links/cat?period=today&zone=Asia/Tokyo&csv=clicks")
-    assert "AsiaTokyo" in response.headers["Content-Disposition"]
+    assert response.headers["Content-Disposition"].endswith("_Asia-Tokyo.csv")
     assert response.text.splitlines()[1].startswith("2026-11-23 00:00,")
+
+
+@pytest.mark.usefixtures("times")
+@pytest.mark.parametrize(
+    ("query", "zone"),
+    [
+        ("period=today&csv=clicks", "Europe-Berlin"),
+        ("period=7d&csv=clicks", "UTC"),
+        ("period=today&csv=country", "UTC"),
+        ("period=7d&csv=links", "UTC"),
+    ],
+)
+async def test_a_file_name_ends_with_the_zone_of_its_rows(browser: httpx.AsyncClient, query: str, zone: str) -> None:
+    browser.cookies["timezone"] = "Europe/Berlin"
+    assert (await browser.get(f"/ui/clicks?{query}")).headers["Content-Disposition"].endswith(f"_{zone}.csv")
 
 
 @pytest.mark.usefixtures("times")

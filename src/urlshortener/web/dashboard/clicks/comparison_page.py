@@ -149,4 +149,4 @@ class ComparisonPage:
                 self._analytics, self._links, principal, view.codes, period=period, before=before, value=None
             )
             table = await table_by_link(clicked, time_columns(period, self._analytics.calendar.first_single_day))
-        return csv_download(table, ["clicks", "by", "link"], period)
+        return csv_download(table, ["clicks", "by", "link"], period, self._analytics.calendar.zone)

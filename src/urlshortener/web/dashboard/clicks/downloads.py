@@ -29,9 +29,10 @@ def download_clicks(clicks: Clicks | None, view: View, name: str, content: str, 
     """
     if clicks is None:
         raise Unavailable(Message("The counts cannot be read at the moment."))
-    columns, period = [content, "clicks"], clicks.period
+    columns, period, zone = [content, "clicks"], clicks.period, clicks.zone
     if content == "clicks":
-        rows = _graph_rows(clicks, view.zone or reader_zone)
+        zone = view.zone or (reader_zone if clicks.interval == "hour" else clicks.zone)
+        rows = _graph_rows(clicks, zone)
         if not rows:
             raise NotFound(Message("There is no such table."))
         period = Period(clicks.series_start or period.start, period.end)
@@ -43,19 +44,19 @@ def download_clicks(clicks: Clicks | None, view: View, name: str, content: str, 
             rows = [{**row, "name": country_name(str(row[content]))} for row in rows]
     else:
         raise NotFound(Message("There is no such table."))
-    parts = [name, *(view.value if view.value and content == "clicks" else ()), content, str(view.zone or "")]
-    return csv_download(to_csv({"items": rows}, columns), parts, period)
+    parts = [name, *(view.value if view.value and content == "clicks" else ()), content]
+    return csv_download(to_csv({"items": rows}, columns), parts, period, zone)
 
 
-def csv_download(table: str, name_parts: Sequence[str], period: Period | None) -> Response:
-    """Send a table as a file. Its name consists of `name_parts` and the dates of the period."""
-    return Response(_BYTE_ORDER_MARK + table, headers=csv_headers(name_parts, period), media_type="text/csv")
+def csv_download(table: str, name_parts: Sequence[str], period: Period | None, zone: tzinfo) -> Response:
+    """Send a table as a file. If it covers a period, its name ends with the dates and the time zone of its rows."""
+    suffix = f"_{period.start}_{period.last_day}_{str(zone).replace('/', '-')}" if period else ""
+    return Response(_BYTE_ORDER_MARK + table, headers=csv_headers(name_parts, suffix), media_type="text/csv")
 
 
-def csv_headers(name_parts: Sequence[str], period: Period | None = None) -> Mapping[str, str]:
-    """Return the Content-Disposition header for a CSV file."""
-    dates = f"_{period.start}_{period.last_day}" if period else ""
-    name = f"{'_'.join(filter(None, map(_safe_name, name_parts)))}{dates}.csv"
+def csv_headers(name_parts: Sequence[str], suffix: str = "") -> Mapping[str, str]:
+    """Return the Content-Disposition header for a CSV file. `name_parts` may contain any text."""
+    name = f"{'_'.join(filter(None, map(_safe_name, name_parts)))}{suffix}.csv"
     return {"Content-Disposition": f"attachment; filename*=UTF-8''{quote(name)}"}
 
 
@@ -63,9 +64,8 @@ def _safe_name(text: str) -> str:
     return "".join(filter(str.isalnum, text))[:40]
 
 
-def _graph_rows(clicks: Clicks, hourly_zone: tzinfo) -> Sequence[dict[str, object]]:
+def _graph_rows(clicks: Clicks, zone: tzinfo) -> Sequence[dict[str, object]]:
     interval, series = ("month", clicks.graph) if clicks.has_only_months else (clicks.interval, clicks.series)
-    zone = hourly_zone if interval == "hour" else clicks.zone
     rows: list[dict[str, object]] = [
         {interval: at.astimezone(zone).strftime(_CSV_FORMATS[interval]), "clicks": count}
         for at, count in series.buckets

@@ -81,7 +81,7 @@ class GroupPages:
         tags = await self._links.tag_summaries(principal, first, _TAGS_ON_A_PAGE + 1)
         shown = list(tags[:_TAGS_ON_A_PAGE])
         if "csv" in request.query_params:
-            return csv_download(await self._tags_as_csv(view, shown), ["tags"], period)
+            return csv_download(await self._tags_as_csv(view, shown), ["tags"], period, self._analytics.calendar.zone)
         if view.is_sorted:  # with a period, the browser sorts them again
             shown.sort(key=lambda tag: -1 if tag.clicks is None else tag.clicks, reverse=True)
         return await render(
@@ -179,7 +179,7 @@ class GroupPages:
                 raise NotFound(Message("There is no such table."))
             async with time_limit(MAX_DOWNLOAD_SECONDS), self._download_lock:
                 table = await _TABLES[content](links_with_totals(self._links, principal, totals), {})
-            return csv_download(table, [group.tag, *_FILE_NAMES[content]], None)
+            return csv_download(table, [group.tag, *_FILE_NAMES[content]], None, self._analytics.calendar.zone)
         ranking = dict(islice(totals.items(), MAX_RANKED_LINKS))
         links = await find_links(self._links, principal, ranking)
         part = await render_totals(view, sum(totals.values()), ranking, links)
@@ -220,7 +220,8 @@ class GroupPages:
                 self._analytics, self._links, principal, codes, period=period, before=before, value=view.value
             )
             table = await _TABLES[content](clicked, time_columns(period, self._analytics.calendar.first_single_day))
-        return csv_download(table, [name, *(view.value or ()), *_FILE_NAMES[content]], period)
+        name_parts = [name, *(view.value or ()), *_FILE_NAMES[content]]
+        return csv_download(table, name_parts, period, self._analytics.calendar.zone)
 
 
 def _open_renamed(request: Request, name: str) -> Response:

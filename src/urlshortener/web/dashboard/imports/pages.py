@@ -21,9 +21,9 @@ from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
-from urlshortener.web.dashboard import IMPORT
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.imports.errors import RowErrors, describe_errors, find_repeated_codes
+from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import (
     ADVICE,
@@ -151,8 +151,7 @@ class ImportPages:
         """Remove the rows at these positions, unless they have been edited so that they are no longer duplicates."""
         new, _ = await _read_rows(request, table)
         duplicates = await self._find_duplicates(request, principal, new)
-        removed = {position for position in duplicates if str(position) in marked}
-        return await asyncio.to_thread(table.only, [each for each in range(len(table.rows)) if each not in removed])
+        return await asyncio.to_thread(table.without, {position for position in duplicates if str(position) in marked})
 
     async def _campaign_tag(self, principal: Principal, table: LinkTable) -> str:
         """Suggest the campaign of a table as a tag, so that the campaign has a report."""
@@ -176,7 +175,9 @@ class ImportPages:
                 return await self._update_titles(request, principal, table, state, _words(texts["titles"]))
             if "remove" in texts:
                 table = await self._without_duplicates(request, principal, table, _words(texts["remove"]))
-            if "check" in texts or "remove" in texts:
+            if "remove_repeated" in texts:
+                table = await asyncio.to_thread(lambda: table.without(table.repeated_rows))
+            if texts.keys() & {"check", "remove", "remove_repeated"}:
                 errors = await self._check(request, principal, table)
                 return await self._preview(request, principal, table, state, errors)
             checksums_to_skip = _words(texts.get("finish", b""))
@@ -224,13 +225,14 @@ class ImportPages:
         has_result = has_links or existing  # otherwise, skipping the errors would leave nothing to show
         to_correct = sorted(each for each in invalid if not has_result or table.checksum(each) not in checksums_to_skip)
         failed = [*range(len(pending), len(table.rows)), *to_correct]
-        state = dataclasses.replace(state, existing=existing, skipped=state.skipped + len(invalid) - len(to_correct))
+        skipped = sorted(table.numbers[each] for each in invalid.keys() - to_correct)
+        state = dataclasses.replace(state, existing=existing, skipped=state.skipped + len(skipped))
         if any(any(table.rows[position]) for position in later):
             rest = await asyncio.to_thread(table.only, [*later, *failed])
             state = dataclasses.replace(state, done=done, failed=len(failed))
             return await _progress_page(rest, state, only_valid=only_valid)
         if not failed:
-            return redirect(f"{IMPORT}/{state}")
+            return redirect(result_url(state, skipped))
         rest = await asyncio.to_thread(table.only, failed)
         if has_links:  # keep the id, so that the result also lists the links that were created so far
             state = dataclasses.replace(state, done=done, failed=0)
@@ -363,6 +365,8 @@ async def _table_page(
     `duplicates` has the codes of links with the same target as a row. `created` counts the links of earlier parts.
     `nothing_created` means that the user has tried to create the links, but none were created.
     """
+    repeated = await asyncio.to_thread(lambda: table.repeated_rows)
+    extra_rows = (each for each in repeated if not table.has_code(each) and each not in errors.messages)
     return await render(
         "import_table.html",
         table=table.first_part(),
@@ -371,6 +375,8 @@ async def _table_page(
         errors=errors.messages,
         suggested_codes=errors.suggested_codes,
         duplicates=duplicates or {},
+        repeated=repeated,
+        extra_rows=await asyncio.to_thread(dict, ((each, table.numbers[each]) for each in extra_rows)),
         existing=existing or {},
         new_titles=new_titles or {},
         max_new_titles=MAX_NEW_TITLES,
@@ -382,7 +388,7 @@ async def _table_page(
         problem=problem,
         nothing_created=nothing_created,
         created=created,
-        created_url=f"{IMPORT}/{state}",
+        created_url=result_url(state),
     )
 
 

@@ -1,6 +1,7 @@
 """The page with the links that an import has created."""
 
 from collections.abc import Mapping, Sequence
+from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -14,6 +15,8 @@ from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
 from urlshortener.web.csv_export import csv_file
+from urlshortener.web.dashboard import IMPORT
+from urlshortener.web.dashboard.forms import COUNT
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import PART_ROWS
 from urlshortener.web.dashboard.link_counts import ExportedClicks
@@ -23,6 +26,13 @@ from urlshortener.web.public_url import PublicUrl
 
 _SHOWN_LINKS = 100
 _MAX_COPIED_ROWS = 5_000  # including empty ones
+_MAX_NAMED_ROWS = 10
+
+
+def result_url(state: ImportState, skipped_rows: Sequence[int] = ()) -> str:
+    """Return the URL of the result. The page names the first of the skipped rows."""
+    query = urlencode({"skipped": skipped_rows[:_MAX_NAMED_ROWS]}, doseq=True)
+    return f"{IMPORT}/{state}?{query}" if query else f"{IMPORT}/{state}"
 
 
 class ImportResultPage:
@@ -63,6 +73,7 @@ class ImportResultPage:
             total=total,
             existing=state.existing,
             skipped=state.skipped,
+            skipped_rows=list(filter(COUNT.fullmatch, request.query_params.getlist("skipped")[:_MAX_NAMED_ROWS])),
             origin=origin,
             address=request.url.path,
             shown=_SHOWN_LINKS,

@@ -108,7 +108,7 @@ class LinkTable:
     def from_form(cls, fields: Iterable[tuple[str, str]]) -> "LinkTable":
         """Read the fields of the table on the page. Raises InvalidBody.
 
-        Unknown columns are used as chosen there. Rows that are left out become empty, so the others keep their numbers.
+        Columns are used as chosen there. Rows that are left out become empty, so the others keep their numbers.
         """
         form = defaultdict(list)
         for name, text in fields:
@@ -123,13 +123,7 @@ class LinkTable:
         if left_out := set(form["leave_out"]):
             cells = {name: _cleared(column, left_out) for name, column in cells.items()}
             unknown = [[name, *_cleared(column, left_out)] for name, *column in unknown]
-        unused = []
-        for place, column in enumerate(unknown):
-            choice = "".join(form[f"column-{place}"])
-            if choice in COLUMNS:
-                _use_column(cells, choice, column[1:])
-            else:
-                unused.append(column)
+        cells, unused = _assign_columns(cells, unknown, form)
         rows = list(zip(*cells.values(), strict=True))
         numbers = [*map(int, re.findall("[0-9]{1,9}", " ".join(form["numbers"]))), *rest.numbers]
         is_numbered = len(numbers) == len(rows)  # a form from the previous version has no numbers
@@ -172,6 +166,11 @@ class LinkTable:
         return [(column[0], format_rows([column]).strip()) for column in self.unused]
 
     @property
+    def filled_columns(self) -> Sequence[str]:
+        """The names of the columns that are used and not empty."""
+        return [name for place, name in enumerate(self.columns) if any(row[place] for row in self.rows)]
+
+    @property
     def untagged_campaign(self) -> str:
         """The value of the column `utm_campaign`, if it is the same in all rows and no row has tags."""
         cells = dict(zip(self.columns, zip(*self.rows, strict=True), strict=True))
@@ -188,6 +187,13 @@ class LinkTable:
             if any(row) and first != number:
                 repeated[position] = first
         return repeated
+
+    def has_code(self, position: int) -> bool:
+        return "code" in self.columns and bool(self.rows[position][self.columns.index("code")])
+
+    def without(self, positions: Container[int]) -> "LinkTable":
+        """Return a table without these rows. The others keep their numbers."""
+        return self.only([position for position in range(len(self.rows)) if position not in positions])
 
     def first_part(self) -> "LinkTable":
         """Return the rows that one request handles."""
@@ -250,6 +256,24 @@ def _read_column(text: str) -> Sequence[str]:
 def _cleared(column: Sequence[str], positions: Container[str]) -> list[str]:
     """Return a column in which the cells at these positions are empty."""
     return ["" if str(position) in positions else cell for position, cell in enumerate(column)]
+
+
+def _assign_columns(
+    cells: Mapping[str, list[str]], unknown: Sequence[list[str]], form: Mapping[str, Sequence[str]]
+) -> tuple[dict[str, list[str]], list[list[str]]]:
+    """Apply the choices in the form. Return the cells by column, and the columns that are not used."""
+    choices = {name: "".join(form.get(f"column-{name}", [name])) for name in cells}
+    moved = [name for name, choice in choices.items() if choice != name]
+    assigned = {name: column for name, column in cells.items() if name not in moved}
+    assigned |= {name: [""] * len(cells[name]) for name in moved if name in _ALWAYS_SHOWN}
+    pending = [("".join(form.get(f"column-{place}", ())), column) for place, column in enumerate(unknown)]
+    # With its old name, the column would be used again after "Edit as text".
+    pending += [(choices[name], [f"former_{name}", *cells[name]]) for name in moved]
+    for choice, column in pending:
+        if choice in COLUMNS:
+            _use_column(assigned, choice, column[1:])
+    unused = [column for choice, column in pending if choice not in COLUMNS]
+    return {name: assigned[name] for name in COLUMNS if name in assigned}, unused
 
 
 def _use_column(cells: dict[str, list[str]], name: str, column: Sequence[str]) -> None:

@@ -6,7 +6,7 @@ for (const name of ["keydown", "pointerdown"]) {
   document.addEventListener(name, () => { isChoosingByKeyboard = name === "keydown"; });
 }
 document.addEventListener("change", ({ target }) => {
-  if (target.matches("[name^=column-]") && !isChoosingByKeyboard) document.getElementById("update-preview").click();
+  if (target.matches("[name^=column-]") && !isChoosingByKeyboard) document.querySelector("[name=check]").click();
 });
 
 // The table of an import keeps its position while it is corrected. The page after it begins at the top.
