@@ -11,6 +11,7 @@
     │   ├── Unauthorized              the API key is missing or wrong
     │   ├── Forbidden                 the role does not allow the request
     │   ├── CodeTaken                 another link has this code
+    │   │   ├── LinkRestorable            that link was deleted, and the client can restore it
     │   │   └── LinkExists                that link also has the same target
     │   ├── KeyReused                 the Idempotency-Key was already used with a different body
     │   ├── NotFound                  there is no such link, or it was deleted
@@ -108,11 +109,23 @@ class Forbidden(InvalidRequest):
 class CodeTaken(InvalidRequest):
     code = "CODE_TAKEN"
 
-    def __init__(self, taken: str) -> None:
+    def __init__(self, taken: str, detail: str = "") -> None:
         super().__init__(
-            Message("The code %(code)s is already in use, or belongs to a deleted link.", code=taken), "code"
+            detail or Message("The code %(code)s is already in use, or belongs to a deleted link.", code=taken), "code"
         )
         self.taken = taken
+
+
+class LinkRestorable(CodeTaken):
+    """A deleted link in the same space has exactly this code, and has not been purged."""
+
+    def __init__(self, taken: str) -> None:
+        detail = Message(
+            "The code %(code)s belongs to a deleted link. Choose another code, or restore the link: "
+            "POST /api/v1/urls/%(code)s/restore",
+            code=taken,
+        )
+        super().__init__(taken, detail)
 
 
 class LinkExists(CodeTaken):

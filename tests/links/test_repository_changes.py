@@ -20,6 +20,7 @@ from urlshortener.errors import (
     CodeTaken,
     InvalidBody,
     LinkChanged,
+    LinkRestorable,
 )
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import IF_NONE, PURGED_TARGET, Change, Link
@@ -56,7 +57,7 @@ async def test_a_deleted_link_keeps_its_code_and_cannot_be_changed(store: SqlLin
     assert await store.delete("cat", later()) is False
     assert await store.change("cat", Change(enabled=True), later()) is None
     (again,) = await store.add_many([draft("cat")])
-    assert isinstance(again, CodeTaken)
+    assert isinstance(again, LinkRestorable)
     deleted = (await store.find_many(["cat"]))["cat"]
     assert deleted.deleted_at == later()
     assert deleted.version == 2
@@ -126,7 +127,7 @@ async def test_everything_about_a_purged_link_is_erased_except_its_code(
     )
     assert await keys_in(connections) == {"other key"}
     (again,) = await store.add_many([draft("cat")])
-    assert isinstance(again, CodeTaken)
+    assert type(again) is CodeTaken, "it cannot be restored"
 
 
 async def test_a_purged_link_cannot_be_restored(store: SqlLinkRepository) -> None:

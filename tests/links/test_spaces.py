@@ -94,6 +94,13 @@ async def test_codes_are_unique_over_all_spaces(links: LinkService) -> None:
     assert type(error) is CodeTaken, "LinkExists would reveal the target"
 
 
+async def test_other_spaces_do_not_learn_that_a_link_was_deleted(store: SqlLinkRepository) -> None:
+    await store.add_many([draft("cat")])
+    await store.delete("cat", later())
+    [error] = await store.add_many([draft("cat", space="team")])
+    assert type(error) is CodeTaken
+
+
 async def test_codes_of_other_spaces_and_of_deleted_links_are_not_free(links: LinkService) -> None:
     await links.create(TEAM, NewLink(URL, "cat"), HOSTS)
     await links.create(ADMIN, NewLink(URL, "dog"), HOSTS)

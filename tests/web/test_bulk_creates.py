@@ -1,12 +1,16 @@
 """Bulk creates: each item gets the result that it would get as a request of its own."""
 
+import asyncio
 from datetime import timedelta
 
 import httpx
 import pytest
 
 from tests.web.api import create_in_bulk, problem, summarise
-from tests.web.conftest import Clock
+from tests.web.conftest import Clock, Links
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.validation import NewLink
+from urlshortener.principal import ADMIN
 from urlshortener.web.api.schemas import MAX_BULK_BYTES, MAX_BULK_LINKS
 
 URL = "https://example.com/"
@@ -178,3 +182,14 @@ async def test_the_list_shows_links_that_were_created_together_in_their_order(sh
     await create_in_bulk(shortener, *({"url": f"{URL}{number}"} for number in range(20)))
     listed = (await shortener.get("/api/v1/urls")).json()["items"]
     assert [link["original_url"] for link in listed] == [f"{URL}{number}" for number in range(20)]
+
+
+async def test_other_tasks_run_between_links_that_are_slow_to_validate(links: Links) -> None:
+    """Converting such a host name takes about 10 ms."""
+    new = [NewLink("https://a" + "\u0301" * 1_900 + "\u0316" * 1_900 + ".example/")] * 50
+    checking = asyncio.create_task(links.service.check_many(ADMIN, new, OwnHosts((), ())))
+    iterations = 0
+    while not checking.done():
+        await asyncio.sleep(0)
+        iterations += 1
+    assert iterations > 10

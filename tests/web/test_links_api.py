@@ -71,6 +71,14 @@ async def test_a_code_that_is_in_use_gets_a_409(shortener: httpx.AsyncClient) ->
     assert problem(again) == (409, "CODE_TAKEN", "code")
 
 
+async def test_the_409_for_a_deleted_link_says_how_to_restore_it(shortener: httpx.AsyncClient) -> None:
+    await created(shortener, code="cat")
+    await shortener.delete("/api/v1/urls/cat")
+    again = await shortener.post("/api/v1/urls", json={"url": "https://example.com/2", "code": "cat"})
+    assert problem(again) == (409, "CODE_TAKEN", "code")
+    assert (await shortener.post(again.json()["detail"].partition("POST ")[2])).status_code == 200
+
+
 async def test_get_returns_a_link(shortener: httpx.AsyncClient) -> None:
     link = await created(shortener, code="cat")
     answer = await shortener.get("/api/v1/urls/cat")

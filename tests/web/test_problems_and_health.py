@@ -57,6 +57,7 @@ def test_every_error_has_a_status(kind: type[errors.UrlShortenerError]) -> None:
         "Unauthorized": 401,
         "CodeTaken": 409,
         "LinkExists": 409,
+        "LinkRestorable": 409,
         "NotFound": 404,
         "NotStarted": 404,
         "Gone": 410,

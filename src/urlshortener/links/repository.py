@@ -48,7 +48,7 @@ class LinkRepository(Protocol):
         """Create links, if possible in one transaction. Return a link or an error for each draft, in the same order.
 
         The errors are CodeTaken, KeyReused, ExpiryInPast, or InvalidRequest if the database rejects the link. An error
-        of one draft never affects another draft.
+        of one draft never affects another draft. CodeTaken is a LinkRestorable if the link can be restored.
 
         If the idempotency key of a draft was used in the last 30 days, the result is the link that was created with it,
         in its current state, even if it was deleted. If the request body was different, the result is KeyReused. After

@@ -2,6 +2,7 @@
 
 import asyncio
 import dataclasses
+import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
 from datetime import datetime
@@ -45,7 +46,7 @@ from urlshortener.principal import Principal, Role
 _MAX_COMPARED = 100  # how many links with the same target are considered for reuse, newest first
 MAX_LISTED_TAGS = 1_000
 MAX_CREATED_TAGS = 1_000  # in each space; concurrent requests may exceed it slightly
-_LINKS_IN_A_STEP = 100  # validating them takes a few milliseconds
+_STEP_SECONDS = 0.002  # a usual link is validated in microseconds, but one with a huge host name takes 10 ms
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
 
 
@@ -485,11 +486,13 @@ class LinkService:
 
 
 async def _in_steps(*items: Iterable[Any]) -> AsyncIterator[tuple[Any, ...]]:
-    """Like `zip`, but lets other tasks run after each _LINKS_IN_A_STEP items."""
-    for number, each in enumerate(zip(*items, strict=True), 1):
+    """Like `zip`, but lets other tasks run whenever the caller has worked for _STEP_SECONDS."""
+    step_start = time.monotonic()
+    for each in zip(*items, strict=True):
         yield each
-        if number % _LINKS_IN_A_STEP == 0:
+        if time.monotonic() - step_start >= _STEP_SECONDS:
             await asyncio.sleep(0)
+            step_start = time.monotonic()
 
 
 def _conflict(draft: Draft, taken: Mapping[str, Link], counts: Mapping[str, int]) -> InvalidRequest | None:

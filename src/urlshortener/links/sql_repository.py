@@ -22,7 +22,16 @@ from urlshortener.database.schema import (
     links,
     purged_links,
 )
-from urlshortener.errors import CodeTaken, ExpiryInPast, Gone, InvalidRequest, InvalidUrl, KeyReused, LinkChanged
+from urlshortener.errors import (
+    CodeTaken,
+    ExpiryInPast,
+    Gone,
+    InvalidRequest,
+    InvalidUrl,
+    KeyReused,
+    LinkChanged,
+    LinkRestorable,
+)
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
 from urlshortener.links.bulk_change import BulkChange, TagCount
@@ -130,8 +139,22 @@ class SqlLinkRepository:
         inserted = await self._insert(connection, [draft for draft in new if not draft.has_expired])
         failed = [draft for draft in new if draft.id not in inserted]
         await self._release_keys(connection, failed)
-        refused = {draft.id: ExpiryInPast() if draft.has_expired else CodeTaken(draft.code) for draft in failed}
-        return answers | inserted | refused
+        expired = {draft.id: ExpiryInPast() for draft in failed if draft.has_expired}
+        taken = await self._code_errors(connection, [draft for draft in failed if not draft.has_expired])
+        return answers | inserted | expired | taken
+
+    async def _code_errors(self, connection: AsyncConnection, drafts: Sequence[Draft]) -> dict[UUID, CodeTaken]:
+        """Return the error for each draft whose code is taken."""
+        if not drafts:
+            return {}
+        has_code = self._database.any_of(links.c.code, {draft.code for draft in drafts})
+        # With IS_RESTORABLE as a condition, the database might read the index of all deleted links.
+        rows = await fetch_all(connection, select(links.c.space, links.c.code, IS_RESTORABLE).where(has_code))
+        restorable = {(space, code) for space, code, is_restorable in rows if is_restorable}
+        return {
+            draft.id: (LinkRestorable if (draft.space, draft.code) in restorable else CodeTaken)(draft.code)
+            for draft in drafts
+        }
 
     async def _claim_keys(
         self, connection: AsyncConnection, drafts: Iterable[Draft]

@@ -12,7 +12,7 @@ _YEAR_FIRST = re.compile(r"(\d{4})([-/.]) ?(\d{1,2})\2 ?(\d{1,2})\.?", re.ASCII)
 _YEAR_LAST = re.compile(r"(\d{1,2})([-/.]) ?(\d{1,2})\2 ?(\d{4}|\d{2})", re.ASCII)
 _FULL_WIDTH_TO_ASCII = {code + 0xFEE0: code for code in range(0x21, 0x7F)}
 _JAPANESE_DATE = re.compile(r"(\d{4})年 ?(\d{1,2})月 ?(\d{1,2})日", re.ASCII)
-_JAPANESE_WEEKDAY = re.compile(r"\([月火水木金土日]\)|[月火水木金土日]曜日")
+_JAPANESE_WEEKDAY = re.compile(r"\(?[月火水木金土日](?:曜日?)?\)?|[㈪-㈰]")
 _JAPANESE_CLOCK = re.compile(r"(?<!\d)(\d{1,2})時(?:(\d{1,2})分(?:(\d{1,2})秒)?)?$", re.ASCII)
 _DAY_AND_MONTH = re.compile(r"(?P<day>\d{1,2})\.?[ -](?P<month>[a-zä]{3,})\.?,?[ -](?P<year>\d{4})", re.ASCII)
 _MONTH_AND_DAY = re.compile(r"(?P<month>[a-z]{3,})\.? (?P<day>\d{1,2}),? (?P<year>\d{4})", re.ASCII)
@@ -71,7 +71,8 @@ class AmbiguousDate(ValueError):
 
 def _rewrite_japanese(text: str) -> str:
     """Rewrite a Japanese date or time, such as 2030年12月31日(火) 18時5分, as 2030-12-31 18:05:00."""
-    text = _JAPANESE_DATE.sub(r"\1-\2-\3 ", _JAPANESE_WEEKDAY.sub(" ", text))
+    text = _JAPANESE_DATE.sub(r"\1-\2-\3 ", text)  # first, because 月 and 日 are also weekdays
+    text = _JAPANESE_WEEKDAY.sub(" ", text)
     text = _JAPANESE_CLOCK.sub(lambda clock: ":".join(part.zfill(2) for part in clock.groups("0")), text)
     return " ".join(text.split())
 
@@ -103,5 +104,7 @@ def _parse_date(text: str) -> date:
 def _parse_clock(found: re.Match[str]) -> time:
     hour = int(found[1])
     if found[4]:
+        if hour > 12:
+            raise ValueError
         hour = hour % 12 + (12 if found[4] in "pP" else 0)
     return time(hour, int(found[2]), int(found[3] or 0))

@@ -24,6 +24,7 @@ from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.links.link import Change
+from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Role
 
 
@@ -215,6 +216,16 @@ async def test_the_history_of_a_link_leads_to_the_activity_which_does_not_blame_
     history = await browser.get("/ui/links/cat?tab=history")
     assert follow(history, "Show what else key ci has changed") == "/ui/activity?name=key+ci"
     assert "admin created cat Now leads to evil.example/" in text_of(await browser.get("/ui/activity"))
+
+
+async def test_admins_see_who_created_the_links_to_a_domain(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://evil.example/")
+    for code in ("cat", "dog"):
+        await links.service.create(INTRUDER, NewLink("https://www.evil.example/", code), NO_HOSTS)
+    page = await browser.get("/ui?domain=evil.example")
+    assert "were created by: key ci (2), admin (1)" in text_of(page)
+    history = await browser.get("/ui/links/cat?tab=history")
+    assert follow(page, "key ci") == follow(history, "Show what else key ci has changed") == "/ui/activity?name=key+ci"
 
 
 async def test_the_rows_have_icons_and_are_grouped_by_the_readers_days(

@@ -1,6 +1,7 @@
 """Campaign parameters and dates in the forms for a link."""
 
 import re
+import time
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
@@ -323,3 +324,9 @@ async def test_forwarding_is_kept_for_a_similar_link_and_after_an_error(
     for page in (failed, await browser.get("/ui?like=cat")):
         assert shown in page.text
         assert '<details class="forwarding" open>' in page.text
+
+
+async def test_tens_of_thousands_of_tags_are_read_in_linear_time(browser: httpx.AsyncClient) -> None:
+    start = time.process_time()
+    await browser.post("/ui", data={"url": "example.com", "tags": "a," * 30_000, "shown_tags": "b, " * 24_000})
+    assert time.process_time() - start < 3  # it takes 0.1 s; quadratic time would take 6 s or more

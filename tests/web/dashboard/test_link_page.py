@@ -150,7 +150,7 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
     assert (await browser.get("/ui/links/cat?csv=country")).text.splitlines() == ["\ufeffcountry,clicks,name"]
     await follow(stats, clock, GERMAN, LOCAL, GERMAN)
     countries = await browser.get("/ui/links/cat?csv=country")
-    assert countries.headers["content-disposition"].endswith("''cat_country_2026-11-23_2026-11-23.csv")
+    assert countries.headers["content-disposition"].endswith("''cat_country_2026-11-23_2026-11-23_UTC.csv")
     assert countries.text.splitlines() == ["\ufeffcountry,clicks,name", "DE,2,Germany", "unknown,1,unknown"]
     hours = (await browser.get("/ui/links/cat?period=today&csv=clicks")).text.splitlines()
     assert (hours[0], hours[10]) == ("\ufeffhour,clicks,previous_clicks,note", "2026-11-23 09:00,0,0,")

@@ -88,11 +88,13 @@ async def test_all_links_work_on_a_day_that_has_not_begun_for_the_service(
 
 
 @pytest.mark.usefixtures("times")
-async def test_a_file_has_the_hours_of_the_zone_in_its_name(browser: httpx.AsyncClient) -> None:
+async def test_a_page_and_its_file_have_the_hours_of_the_zone_in_the_url(browser: httpx.AsyncClient) -> None:
     browser.cookies["timezone"] = "Europe/Berlin"
-    response = await browser.get("/ui/links/cat?period=today&zone=Asia/Tokyo&csv=clicks")
+    url = "/ui/links/cat?period=today&zone=Asia/Tokyo"
+    response = await browser.get(f"{url}&csv=clicks")
     assert response.headers["Content-Disposition"].endswith("_Asia-Tokyo.csv")
     assert response.text.splitlines()[1].startswith("2026-11-23 00:00,")
+    assert re.findall(r'<th scope="row">(\d\d:\d\d)', (await browser.get(url)).text)[0] == "00:00"
 
 
 @pytest.mark.usefixtures("times")

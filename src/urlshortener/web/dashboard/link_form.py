@@ -69,7 +69,7 @@ def _read_tags(form: Mapping[str, str]) -> list[str]:
 
     The API allows Japanese commas in a tag. So they separate only what was typed into this field without script.js.
     """
-    saved = form.get("shown_tags", "").split(", ")
+    saved = set(form.get("shown_tags", "").split(", "))
     parts = filter(None, map(str.strip, form.get("tags", "").split(",")))
     return [tag for part in parts for tag in ([part] if "typed_tag" in form or part in saved else split_tags(part))]
 

@@ -150,7 +150,8 @@ class Clicks:
 
     @property
     def axis(self) -> TimeAxis:
-        return TimeAxis(self.graph.starts, self.interval if self.graph is self.series else "month", self.zone)
+        interval = self.interval if self.graph is self.series else "month"
+        return TimeAxis(self.graph.starts, interval, self.zone, None if self.zone is self.service_zone else self.zone)
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,11 +26,12 @@ _NAMES = {"hour": Message("Hour"), "day": Message("Day"), "month": Message("Mont
 
 @dataclass(frozen=True, slots=True)
 class TimeAxis:
-    """The points of a graph. Hours are labelled in the reader's time zone, and days in `zone`."""
+    """The points of a graph. Days are labelled in `zone`, and hours in `hourly_zone` or the reader's zone."""
 
     starts: Sequence[datetime]  # of the points
     interval: str  # what a point stands for: `hour`, `day` or `month`
     zone: tzinfo  # in which days begin
+    hourly_zone: tzinfo | None = None
 
     @property
     def name(self) -> str:
@@ -40,7 +41,7 @@ class TimeAxis:
     def label(self, at: datetime, reader_zone: tzinfo) -> str:
         """Format a time. A day has its weekday, and a year only if the graph covers more than one."""
         if self.interval == "hour":
-            return local_time(at, reader_zone, "HH:mm")
+            return local_time(at, self.hourly_zone or reader_zone, "HH:mm")
         if self.interval == "month":
             return local_time(at, self.zone, _MONTH_PATTERN)
         first, last = (self.starts[end].astimezone(self.zone) for end in (0, -1))

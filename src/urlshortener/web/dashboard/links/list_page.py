@@ -1,6 +1,7 @@
 """The list of links, with the form that creates one."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -243,10 +244,11 @@ class ListPages:
         view = ListView.read(request.query_params, origin, reader_zone(request))
         after = parse_cursor(view.after, view.effective_sort) if view.after else None
         page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.effective_sort)
-        total, counts, deleted_code = await asyncio.gather(
+        total, counts, deleted_code, creators = await asyncio.gather(
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),
             self._find_deleted_code(principal, view),
+            self._find_creators(principal, view, page),
         )
         deleted = await self._find_just_deleted(request, principal)
         undo = Undo.from_url(request)
@@ -276,6 +278,7 @@ class ListPages:
             links=page.links,
             new_tag_name=view.tag and not page.links and await self._links.find_new_tag_name(principal, view.tag),
             deleted_code=deleted_code,
+            creators=creators,
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
@@ -293,6 +296,13 @@ class ListPages:
         if is_partial(request) and request.method == "GET":
             response.headers["HX-Replace-Url"] = view.url()
         return response
+
+    async def _find_creators(self, principal: Principal, view: ListView, page: LinkPage) -> Sequence[tuple[str, int]]:
+        """Count the listed links by creator if they are filtered by domain. Admins need this after an abuse report."""
+        if not (view.domain and principal.has(Role.ADMIN)):
+            return []
+        histories = await self._links.histories(principal, [link.code for link in page.links], 1)
+        return Counter(history.created_by for history in histories.values() if history.created_by).most_common()
 
     async def _message(
         self, request: Request, principal: Principal, deleted: Sequence[str], undo: Undo, page: LinkPage
