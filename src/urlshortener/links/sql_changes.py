@@ -7,12 +7,13 @@ from typing import Any
 from sqlalchemy import Update, bindparam, func, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from urlshortener.database.base import Database, columns_of
+from urlshortener.database.base import Database
 from urlshortener.database.schema import links
 from urlshortener.links.link import Link
+from urlshortener.links.sql_rows import LINK_COLUMNS
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE
 
-_NAMES = [column.key for column in columns_of(Link, links)]
+_NAMES = [column.key for column in LINK_COLUMNS]
 
 
 async def lock_links(
@@ -24,7 +25,7 @@ async def lock_links(
     The links are locked in the order of their codes, so that simultaneous transactions cause no deadlock.
     """
     statement = (
-        select(*columns_of(Link, links))
+        select(*LINK_COLUMNS)
         .where(database.any_of(links.c.code, codes), IS_RESTORABLE if restorable else IS_NOT_DELETED)
         .order_by(links.c.code)
         .with_for_update()

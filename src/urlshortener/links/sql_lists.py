@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from sqlalchemy import Executable, Select, literal, select
 
-from urlshortener.database.base import Database, Rows, columns_of, fetch_all
+from urlshortener.database.base import Database, Rows, fetch_all
 from urlshortener.database.schema import links, unclicked_links
 from urlshortener.links.filter_sample import RARE, FilterSample, SampledLinks, texts_to_expand
 from urlshortener.links.link import Link
@@ -30,9 +30,9 @@ from urlshortener.links.selection import (
     PageCursor,
 )
 from urlshortener.links.sql_orders import IndexRange, ListQuery, index_ranges, sorting_statement, tagged_codes_statement
+from urlshortener.links.sql_rows import LINK_COLUMNS
 from urlshortener.links.sql_selection import Conditions, FilterConditions, count_statement
 
-_COLUMNS = columns_of(Link, links)
 _NEWEST = 2_000  # how many of the newest matches an index returns before all matches are searched
 _SPARE_MATCHES = 175  # extra matches to request in the first lookup if the text is common
 # How many links may be checked for each link on a page. In the order of clicks, each check reads another disk page.
@@ -60,13 +60,13 @@ class SqlLinkLists:
     async def page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
         conditions = replace(self._conditions(selection), until=until)
-        query = ListQuery(_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
+        query = ListQuery(LINK_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
         rows, total, min_total = await self._list(query)
-        found = [Link(*row[: len(_COLUMNS)]) for row in rows[:limit]]
+        found = [Link(*row[: len(LINK_COLUMNS)]) for row in rows[:limit]]
         if len(rows) <= limit:
             return LinkPage(found, None, None if after else len(found))
         unique = found[-1].id if sort in (CREATED, CHANGED) else found[-1].code
-        return LinkPage(found, PageCursor(rows[limit - 1][len(_COLUMNS)], unique), total, min_total)
+        return LinkPage(found, PageCursor(rows[limit - 1][len(LINK_COLUMNS)], unique), total, min_total)
 
     async def _list(self, query: ListQuery) -> _Found:
         if query.can_use_tag_index_order and query.filter.needs_only_link_tags:

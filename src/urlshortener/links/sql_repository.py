@@ -1,18 +1,16 @@
 """Stores links in PostgreSQL or SQLite. `Database` (database/base.py) hides their differences."""
 
 import dataclasses
-from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import partial
 from typing import Any, TypeVar
-from uuid import UUID
 
-from sqlalchemy import ColumnElement, and_, case, delete, func, select, tuple_, update
+from sqlalchemy import ColumnElement, and_, delete, func, select, tuple_, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.clock import utc_now
-from urlshortener.database.base import ChangeListener, Database, Insert, RowRefused, columns_of, fetch_all
+from urlshortener.database.base import ChangeListener, Database, RowRefused, fetch_all
 from urlshortener.database.schema import (
     IS_CASE_VARIANT,
     LOOKUP_CODE,
@@ -22,16 +20,7 @@ from urlshortener.database.schema import (
     links,
     purged_links,
 )
-from urlshortener.errors import (
-    CodeTaken,
-    ExpiryInPast,
-    Gone,
-    InvalidRequest,
-    InvalidUrl,
-    KeyReused,
-    LinkChanged,
-    LinkRestorable,
-)
+from urlshortener.errors import InvalidRequest, InvalidUrl, LinkChanged
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
 from urlshortener.links.bulk_change import BulkChange, TagCount
@@ -40,8 +29,10 @@ from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
 from urlshortener.links.sql_changes import lock_links, write_links
+from urlshortener.links.sql_creates import KEY_LIFETIME, SqlLinkCreator
 from urlshortener.links.sql_history import read_activity, read_histories, read_history, record_changes
 from urlshortener.links.sql_lists import SqlLinkLists
+from urlshortener.links.sql_rows import LINK_COLUMNS, later_of, link_of, safe_links
 from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE, FilterConditions
 from urlshortener.links.sql_tags import (
     delete_tag,
@@ -57,16 +48,10 @@ from urlshortener.links.sql_tags import (
 from urlshortener.links.tags import TagSummary
 from urlshortener.links.target_url import is_safe_location
 from urlshortener.messages import Message
-from urlshortener.telemetry import LOG
 
 Result = TypeVar("Result")
 
-KEY_LIFETIME = timedelta(days=30)
-MAX_RANDOM_CODES = 8  # how many random codes to try for a link, before an error is returned
 
-
-_COLUMNS = columns_of(Link, links)
-_DRAFT_COLUMNS = [field.name for field in dataclasses.fields(Draft) if field.name in links.c]
 _MAX_READ_BY_TARGET = 3_000
 _PURGED_VALUES = {column.key: None for column in links.c if column.nullable} | {"target": PURGED_TARGET, "tags": ()}
 
@@ -82,144 +67,12 @@ class SqlLinkRepository:
         now: Callable[[], datetime] = utc_now,
     ) -> None:
         self._database = database
-        self._random_code = random_code
         self._now = now
         self._lists = SqlLinkLists(database, now)
-        self._upsert_keys = _upsert_keys(database)
-        self._insert_links = _insert_links(database)
+        self._creator = SqlLinkCreator(database, random_code, now)
 
     async def add_many(self, drafts: Sequence[Draft]) -> list[Link | InvalidRequest]:
-        """Add links in one transaction, which consists of one or more rounds.
-
-        A round stores the idempotency keys, inserts the links whose keys were not used before, and deletes the keys of
-        drafts that failed. Drafts with the same key, code or id are added in different rounds, so that each finds the
-        rows of the previous one.
-
-        A retry updates the rows that an earlier attempt has written. If it only read them, its commit would not wait
-        until the standby has them. Rows are sorted, so that simultaneous transactions rarely cause a deadlock.
-
-        If the database rejects a row, each draft is added again in its own transaction.
-        """
-        if not drafts:
-            return []
-        try:
-            return await self._database.write(lambda connection: self._add_in_rounds(connection, drafts))
-        except RowRefused:
-            if len(drafts) == 1:
-                return [InvalidRequest(Message("The database rejected this link."))]
-        LOG.warning("links_refused_together", extra={"links": len(drafts)})
-        return [answer for draft in drafts for answer in await self.add_many([draft])]
-
-    async def _add_in_rounds(self, connection: AsyncConnection, drafts: Sequence[Draft]) -> list[Link | InvalidRequest]:
-        answers: dict[int, Link | InvalidRequest] = {}
-        waiting = dict(enumerate(drafts))
-        for position, draft in enumerate(drafts):
-            if not is_safe_location(draft.target):
-                answers[position] = InvalidUrl(Message("This is not a valid URL."))
-                del waiting[position]
-        draws: Counter[int] = Counter()
-        while waiting:
-            this_round = _without_duplicates(waiting)
-            answered = await self._add_round(connection, list(this_round.values()))
-            for position, draft in this_round.items():
-                answer = answered[draft.id]
-                draws[position] += 1
-                if isinstance(answer, CodeTaken) and not draft.code_was_chosen and draws[position] < MAX_RANDOM_CODES:
-                    waiting[position] = dataclasses.replace(draft, code=self._random_code())
-                else:
-                    answers[position] = answer
-                    del waiting[position]
-        return [answers[position] for position in range(len(drafts))]
-
-    async def _add_round(
-        self, connection: AsyncConnection, drafts: Sequence[Draft]
-    ) -> dict[UUID, Link | InvalidRequest]:
-        answers = await self._claim_keys(connection, drafts)
-        new = [draft for draft in drafts if draft.id not in answers]
-        inserted = await self._insert(connection, [draft for draft in new if not draft.has_expired])
-        failed = [draft for draft in new if draft.id not in inserted]
-        await self._release_keys(connection, failed)
-        expired = {draft.id: ExpiryInPast() for draft in failed if draft.has_expired}
-        taken = await self._code_errors(connection, [draft for draft in failed if not draft.has_expired])
-        return answers | inserted | expired | taken
-
-    async def _code_errors(self, connection: AsyncConnection, drafts: Sequence[Draft]) -> dict[UUID, CodeTaken]:
-        """Return the error for each draft whose code is taken."""
-        if not drafts:
-            return {}
-        has_code = self._database.any_of(links.c.code, {draft.code for draft in drafts})
-        # With IS_RESTORABLE as a condition, the database might read the index of all deleted links.
-        rows = await fetch_all(connection, select(links.c.space, links.c.code, IS_RESTORABLE).where(has_code))
-        restorable = {(space, code) for space, code, is_restorable in rows if is_restorable}
-        return {
-            draft.id: (LinkRestorable if (draft.space, draft.code) in restorable else CodeTaken)(draft.code)
-            for draft in drafts
-        }
-
-    async def _claim_keys(
-        self, connection: AsyncConnection, drafts: Iterable[Draft]
-    ) -> dict[UUID, Link | InvalidRequest]:
-        """Store the idempotency keys. Return the answers for drafts whose key was already used for an earlier link."""
-        by_key = {(draft.space, draft.key): draft for draft in drafts if draft.key is not None}
-        if not by_key:
-            return {}
-        parameters = self._database.parameters([self._key_row(by_key[key]) for key in sorted(by_key)])
-        claimed = (await connection.execute(self._upsert_keys, parameters)).all()
-        reused = {by_key[row.owner, row.key]: row for row in claimed if row.link_id != by_key[row.owner, row.key].id}
-        if not reused:
-            return {}
-        is_earlier = self._database.any_of(links.c.id, {row.link_id for row in reused.values()})
-        earlier = map(_link, await fetch_all(connection, select(*_COLUMNS).where(is_earlier)))
-        found = {link.id: link for link in _safe(earlier)}
-        answers: dict[UUID, Link | InvalidRequest] = {}
-        for draft, row in reused.items():
-            if row.body_digest != draft.body_digest:
-                answers[draft.id] = KeyReused()
-            else:
-                answers[draft.id] = found.get(row.link_id) or Gone(
-                    Message("The link of this Idempotency-Key no longer exists.")
-                )
-        return answers
-
-    async def _insert(self, connection: AsyncConnection, drafts: Sequence[Draft]) -> dict[UUID, Link | InvalidRequest]:
-        """Insert the drafts whose code is not in use. Return the links by id.
-
-        The result also contains the links that an earlier attempt has inserted. These links are updated, so that the
-        commit waits until the standby has them. They are found by id, because their random codes may have been
-        replaced.
-        """
-        if not drafts:
-            return {}
-        touched_at = self._now()
-        rows = [_link_row(draft, touched_at) for draft in sorted(drafts, key=lambda draft: draft.code)]
-        result = await connection.execute(self._insert_links, self._database.parameters(rows))
-        inserted = {row.id: _link(row) for row in result.all()}
-        missing = [draft.id for draft in drafts if draft.id not in inserted]
-        if missing:
-            touch = (
-                update(links)
-                .where(self._database.any_of(links.c.id, missing))
-                .values(touched_at=_later(links.c.touched_at, self._now()))
-            )
-            inserted |= {row.id: _link(row) for row in await fetch_all(connection, touch.returning(*_COLUMNS))}
-        return dict(inserted)
-
-    async def _release_keys(self, connection: AsyncConnection, drafts: Iterable[Draft]) -> None:
-        keys = sorted((draft.space, draft.key) for draft in drafts if draft.key is not None)
-        if keys:
-            key = tuple_(idempotency_keys.c.owner, idempotency_keys.c.key)
-            await connection.execute(delete(idempotency_keys).where(key.in_(keys)))
-
-    def _key_row(self, draft: Draft) -> dict[str, Any]:
-        return {
-            "owner": draft.space,
-            "key": draft.key,
-            "link_id": draft.id,
-            "body_digest": draft.body_digest,
-            "created_at": draft.created_at,
-            "expires_at": draft.created_at + KEY_LIFETIME,
-            "touched_at": self._now(),
-        }
+        return await self._creator.add_many(drafts)
 
     @property
     def has_replica(self) -> bool:
@@ -230,7 +83,7 @@ class SqlLinkRepository:
         if not valid_codes:
             return {}
         found = await self._database.read(lambda connection: self._find(connection, valid_codes))
-        return _by_code(valid_codes, _safe(found))
+        return _by_code(valid_codes, safe_links(found))
 
     async def find_many_on_replica(self, codes: Collection[str]) -> Mapping[str, StoredLink]:
         valid_codes = [code for code in codes if is_link_key(code)]
@@ -241,7 +94,7 @@ class SqlLinkRepository:
             return await self._database.is_current(connection), await self._find(connection, valid_codes)
 
         is_current, found = await self._database.read_replica(work)
-        return {code: StoredLink(link, is_current) for code, link in _by_code(valid_codes, _safe(found)).items()}
+        return {code: StoredLink(link, is_current) for code, link in _by_code(valid_codes, safe_links(found)).items()}
 
     async def _find(self, connection: AsyncConnection, valid_codes: Collection[str]) -> Iterable[Link]:
         keys = {*valid_codes, *map(fold_case, valid_codes)}
@@ -249,9 +102,9 @@ class SqlLinkRepository:
 
     async def find_by_targets(self, targets: Collection[str]) -> Sequence[Link]:
         has_target = self._database.any_of(links.c.target, targets), IS_NOT_DELETED
-        statement = select(*_COLUMNS).where(*has_target).limit(_MAX_READ_BY_TARGET)
+        statement = select(*LINK_COLUMNS).where(*has_target).limit(_MAX_READ_BY_TARGET)
         rows = await self._database.read_replica(partial(fetch_all, statement=statement))
-        return _safe(map(_link, rows))
+        return safe_links(map(link_of, rows))
 
     async def find_case_variants(self) -> Collection[str]:
         statement = select(links.c.code).where(IS_CASE_VARIANT)
@@ -261,7 +114,8 @@ class SqlLinkRepository:
         self, code: str, change: Change, now: datetime, *, space: str = "", by: str = "", version: int | None = None
     ) -> Link | None:
         values = _values_of(change)
-        return next(iter(_safe(await self._change(code, values, now, by, _is_live_in(space), version=version))), None)
+        changed = await self._change(code, values, now, by, _is_live_in(space), version=version)
+        return next(iter(safe_links(changed)), None)
 
     async def delete(
         self, code: str, now: datetime, *, space: str = "", by: str = "", version: int | None = None
@@ -306,7 +160,7 @@ class SqlLinkRepository:
         restored = await self._change(
             code, values, now, by, and_(IS_RESTORABLE, links.c.space == space), version=version
         )
-        link = next(iter(_safe(restored)), None) or (await self.find_many([code])).get(code)
+        link = next(iter(safe_links(restored)), None) or (await self.find_many([code])).get(code)
         is_found = link is not None and (link.code, link.space) == (code, space) and not link.is_deleted
         return link if is_found else None
 
@@ -324,10 +178,11 @@ class SqlLinkRepository:
         if not is_link_key(code):
             return []
         # Without the lock, another transaction could change the link after its old values have been read.
-        old = select(*_COLUMNS).where(links.c.code == code, condition).with_for_update()
+        old = select(*LINK_COLUMNS).where(links.c.code == code, condition).with_for_update()
 
         async def work(connection: AsyncConnection) -> list[Link]:
-            before = [link for link in map(_link, await fetch_all(connection, old)) if version in (None, link.version)]
+            found = map(link_of, await fetch_all(connection, old))
+            before = [link for link in found if version in (None, link.version)]
             after = await self._update(connection, links.c.code == code, values, now) if before else []
             await record_changes(connection, self._database, before, after, by)
             return after
@@ -350,15 +205,15 @@ class SqlLinkRepository:
             .values(
                 **values,
                 version=links.c.version + 1,
-                updated_at=_later(links.c.updated_at, now),
+                updated_at=later_of(links.c.updated_at, now),
                 touched_at=func.now(),  # the time of the database, by which listeners find changes that they missed
             )
-            .returning(*_COLUMNS)
+            .returning(*LINK_COLUMNS)
         )
         rows = await fetch_all(connection, statement)
         if rows:
             await self._database.notify(connection, [row.code for row in rows])
-        return [_link(row) for row in rows]
+        return [link_of(row) for row in rows]
 
     async def change_many(
         self, codes: Collection[str], change: BulkChange, now: datetime, *, space: str = "", by: str = ""
@@ -410,7 +265,7 @@ class SqlLinkRepository:
             return after
 
         try:
-            return _safe(await self._database.write(work))
+            return safe_links(await self._database.write(work))
         except RowRefused:
             raise InvalidRequest(Message("The database rejected this change.")) from None
 
@@ -457,9 +312,9 @@ class SqlLinkRepository:
         keys = idempotency_keys.c
         joined = links.join(idempotency_keys, keys.link_id == links.c.id)
         conditions = _has_key(first_key, last_key, space), IS_NOT_DELETED
-        created = select(keys.key, *_COLUMNS).select_from(joined).where(*conditions)
+        created = select(keys.key, *LINK_COLUMNS).select_from(joined).where(*conditions)
         rows = await self._database.read(partial(fetch_all, statement=created.order_by(keys.key).limit(limit)))
-        return {key: link for key, *values in rows for link in _safe([_link(values)])}
+        return {key: link for key, *values in rows for link in safe_links([link_of(values)])}
 
     async def count_created(self, first_key: str, last_key: str, *, space: str = "") -> int:
         # Subtracting the deleted links is much faster than looking up the link of each key.
@@ -487,7 +342,7 @@ class SqlLinkRepository:
         self, limit: int, after: PageCursor | None = None, selection: LinkFilter = ALL, sort: str = CREATED
     ) -> LinkPage:
         page = await self._lists.page(limit, after, selection, sort)
-        return dataclasses.replace(page, links=_safe(page.links))
+        return dataclasses.replace(page, links=safe_links(page.links))
 
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
         return await self._lists.find_codes(selection, limit, sort)
@@ -549,68 +404,3 @@ def _values_of(change: Change) -> dict[str, Any]:
 def _is_live_in(space: str) -> ColumnElement[bool]:
     """Return the condition that a link belongs to a space and is not deleted."""
     return and_(IS_NOT_DELETED, links.c.space == space)
-
-
-def _link_row(draft: Draft, touched_at: datetime) -> dict[str, Any]:
-    """Return the values of a new row. All other columns have defaults."""
-    values = {name: getattr(draft, name) for name in _DRAFT_COLUMNS}
-    return {**values, "updated_at": draft.created_at, "touched_at": touched_at}
-
-
-def _without_duplicates(waiting: Mapping[int, Draft]) -> dict[int, Draft]:
-    """Return the drafts, but leave out those with the same id, code or key as an earlier draft."""
-    seen: set[object] = set()
-    first = {}
-    for position, draft in waiting.items():
-        identities: set[object] = {draft.id, fold_case(draft.code)}
-        if draft.key is not None:
-            identities.add((draft.space, draft.key))
-        if seen.isdisjoint(identities):
-            first[position] = draft
-        seen |= identities
-    return first
-
-
-def _later(before: ColumnElement[datetime], now: Any) -> ColumnElement[datetime]:
-    """Return the later of two times, so that a time never decreases if the clocks of two replicas differ."""
-    return case((before > now, before), else_=now)
-
-
-def _upsert_keys(database: Database) -> Insert:
-    """Return a statement that inserts new keys and updates existing ones.
-
-    An existing key keeps its link, unless the key has expired.
-    """
-    statement = database.insert(idempotency_keys, idempotency_keys.c.keys())
-    new = statement.excluded
-    has_expired = idempotency_keys.c.expires_at <= new.created_at
-    replaced_if_expired = {
-        name: case((has_expired, new[name]), else_=idempotency_keys.c[name])
-        for name in ("link_id", "body_digest", "created_at", "expires_at")
-    }
-    upsert = statement.on_conflict_do_update(
-        index_elements=["owner", "key"], set_={"touched_at": new.touched_at, **replaced_if_expired}
-    )
-    keys = idempotency_keys.c
-    return upsert.returning(keys.owner, keys.key, keys.link_id, keys.body_digest)  # type: ignore[return-value]
-
-
-def _insert_links(database: Database) -> Insert:
-    """Return a statement that inserts the links whose code is not in use, and returns the inserted links."""
-    statement = database.insert(links, [*_DRAFT_COLUMNS, "updated_at", "touched_at"])
-    return statement.on_conflict_do_nothing().returning(*_COLUMNS)  # type: ignore[return-value]
-
-
-def _link(row: Sequence[Any]) -> Link:
-    return Link(*row)
-
-
-def _safe(found: Iterable[Link]) -> list[Link]:
-    """Return the links whose targets are safe in a redirect. Log the others, which another program may have written."""
-    safe = []
-    for link in found:
-        if is_safe_location(link.target) and (link.expired_url is None or is_safe_location(link.expired_url)):
-            safe.append(link)
-        else:
-            LOG.error("link_not_safe", extra={"link": link.id})
-    return safe
