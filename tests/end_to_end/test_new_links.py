@@ -273,16 +273,20 @@ def test_a_file_is_dropped_and_its_unknown_column_is_used(chromium: Browser, sys
         expect(page.get_by_role("listitem")).to_contain_text("Bonn")
 
 
-def test_choosing_another_field_for_a_column_updates_the_preview(chromium: Browser, system: System) -> None:
+def test_two_columns_of_an_import_are_swapped_one_after_the_other(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/import")
-        page.locator("#table").fill("url,Campaign name\nhttps://example.com/,Spring")
+        page.locator("#table").fill("url,title,note\nhttps://example.com/,For the poster,Spring")
         page.get_by_role("button", name="Preview the import").click()
         page.get_by_text("Change how the columns are used").click()
-        check_accessibility(page)
-        page.get_by_label("Column “utm_campaign”").select_option(label="Title")
+        page.get_by_label("Use “Note” as").select_option(label="Title")
         expect(page.get_by_label("Title, row 2")).to_have_value("Spring")
+        check_accessibility(page)
+        page.get_by_label("Previously “Title”").select_option(label="Note")
+        expect(page.get_by_label("Note, row 2")).to_have_value("For the poster")
+        page.get_by_role("button", name="Create 1 link").click()
+        expect(page.get_by_role("listitem")).to_contain_text("Spring")
 
 
 def test_a_button_updates_titles_from_a_table_but_enter_does_not(chromium: Browser, system: System) -> None:

@@ -103,8 +103,8 @@ def _parse_date(text: str) -> date:
 
 def _parse_clock(found: re.Match[str]) -> time:
     hour = int(found[1])
-    if found[4]:
-        if hour > 12:
-            raise ValueError
+    if found[4] and hour <= 12:
         hour = hour % 12 + (12 if found[4] in "pP" else 0)
+    elif found[4] in ("a", "A"):
+        raise ValueError
     return time(hour, int(found[2]), int(found[3] or 0))

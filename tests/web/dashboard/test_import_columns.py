@@ -7,7 +7,7 @@ import pytest
 
 from tests.web.dashboard.imports import TableForm, check, corrected, create, send
 from tests.web.dashboard.pages import text_of
-from urlshortener.web.dashboard.imports.table import COLUMNS
+from urlshortener.web.dashboard.imports.table import COLUMNS, PART_ROWS
 
 
 @pytest.mark.parametrize("url", ["no address", ""])
@@ -136,18 +136,43 @@ async def test_columns_can_have_the_names_that_the_page_shows(
     assert {("title", "Sale"), ("tags", "spring")} <= set(TableForm(page.text).fields)
 
 
-async def test_a_recognised_column_can_be_used_differently(browser: httpx.AsyncClient) -> None:
+async def choose(browser: httpx.AsyncClient, page: httpx.Response, column: str, field: str) -> httpx.Response:
+    """Choose a field for a column, and press Enter."""
+    return await send(browser, [*TableForm(page.text).fields, (f"column-{column}", field)])
+
+
+async def test_another_field_for_a_recognised_column_is_previewed_first(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,Campaign name\nhttps://example.com/,Spring")
-    assert "Column “utm_campaign”" in text_of(page)
-    [link] = await create(browser, [*TableForm(page.text).fields, ("column-utm_campaign", "title")])
+    assert "Use “utm_campaign” as" in text_of(page)
+    page = await choose(browser, page, "utm_campaign", "title")
+    assert '<details id="columns" open>' in page.text
+    [link] = await create(browser, TableForm(page.text).fields)
     assert (link["url"], link["title"]) == ("https://example.com/", "Spring")
 
 
-async def test_two_columns_can_be_swapped(browser: httpx.AsyncClient) -> None:
+@pytest.mark.parametrize("in_one_request", [True, False])
+async def test_two_columns_can_be_swapped(browser: httpx.AsyncClient, in_one_request: bool) -> None:
     page = await check(browser, "url,code,title\nhttps://example.com/,Sale,ant")
-    choices = [("column-url", "url"), ("column-code", "title"), ("column-title", "code")]
-    [link] = await create(browser, [*TableForm(page.text).fields, *choices])
+    if in_one_request:
+        page = await send(browser, [*TableForm(page.text).fields, ("column-code", "title"), ("column-title", "code")])
+    else:
+        page = await choose(browser, page, "code", "title")
+        assert "Previously “Title” not used" in text_of(page)
+        page = await send(browser, [*TableForm(page.text).fields, ("column-0", "code")], check="yes")
+    [link] = await create(browser, TableForm(page.text).fields)
     assert (link["code"], link["title"]) == ("ant", "Sale")
+
+
+async def test_columns_are_merged_unless_their_cells_conflict(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,title,note\nexample.com/a,Ant,\nexample.com/b,,Bee")
+    page = await choose(browser, page, "note", "title")
+    assert "Previously" not in page.text
+    assert [link["title"] for link in await create(browser, TableForm(page.text).fields)] == ["Ant", "Bee"]
+
+
+async def test_a_column_can_be_reassigned_if_only_later_parts_have_cells(browser: httpx.AsyncClient) -> None:
+    rows = "".join(f"example.com/{number},\n" for number in range(PART_ROWS))
+    assert "Use “Title” as" in text_of(await check(browser, f"url,title\n{rows}example.com/,Ant"))
 
 
 @pytest.mark.parametrize("column", [name for name in COLUMNS if name != "url"])
@@ -163,5 +188,5 @@ async def test_a_column_that_is_no_longer_used_is_kept(browser: httpx.AsyncClien
 
 async def test_a_table_whose_url_column_is_not_used_has_errors(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,title\nhttps://example.com/,Sale")
-    page = await send(browser, [*TableForm(page.text).fields, ("column-url", "")])
-    assert "The URL is missing." in text_of(page) and "former_url not used" in text_of(page)
+    page = await choose(browser, page, "url", "")
+    assert "The URL is missing." in text_of(page) and "Previously “Target URL” not used" in text_of(page)

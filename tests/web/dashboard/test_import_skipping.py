@@ -103,11 +103,11 @@ async def test_the_result_counts_rows_with_errors_and_existing_links_separately(
 
 @pytest.mark.parametrize(
     ("invalid", "rows"),
-    [(1, "(row 3)"), (2, "(row 3, row 4)"), (11, f"({', '.join(f'row {n}' for n in range(3, 13))} and others)")],
+    [(1, "row 3"), (2, "row 3, row 4"), (11, ", ".join(f"row {n}" for n in range(3, 13)) + " and others")],
 )
 async def test_the_result_names_the_skipped_rows(browser: httpx.AsyncClient, invalid: int, rows: str) -> None:
     page = await check(browser, "url\nexample.com/a" + "\nno address" * invalid)
-    assert rows in text_of(await browser.get((await finish(browser, page)).headers["Location"]))
+    assert f"Skipped: {rows} Copy" in text_of(await browser.get((await finish(browser, page)).headers["Location"]))
 
 
 async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncClient) -> None:
@@ -134,7 +134,7 @@ async def test_a_code_is_repeated_even_if_the_other_row_has_an_error(browser: ht
 
 async def test_a_row_that_was_pasted_twice_is_marked(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,Foo\nexample.com/a,x\nexample.com/a,y\nexample.com/a,x")
-    assert "would create another link: row 4 " in text_of(page) and "Same as row 2" in text_of(page)
+    assert "as an earlier row: row 4 " in text_of(page) and "Same as row 2" in text_of(page)
     assert re.findall(r'name="leave_out" value="(\d+)"', page.text) == ["2"]
     assert "No errors found" not in page.text
 
@@ -151,7 +151,7 @@ async def test_all_repeated_rows_are_left_out_with_one_button(browser: httpx.Asy
 async def test_repeated_rows_are_found_beyond_the_first_part(browser: httpx.AsyncClient) -> None:
     rows = [f"example.com/{number}," for number in range(PART_ROWS - 1)]
     page = await check(browser, "\n".join(["url,code", "example.com/,ant", *rows, "example.com/,ant", rows[0]]))
-    assert f"would create another link: row {PART_ROWS + 3:,} " in text_of(page)
+    assert f"as an earlier row: row {PART_ROWS + 2:,}, row {PART_ROWS + 3:,} " in text_of(page)
     page = await send(browser, TableForm(page.text).fields, remove_repeated="yes")
     assert "Create 1,000 links" in text_of(page) and "repeated row" not in text_of(page)
 

@@ -171,13 +171,13 @@ class ImportPages:
             return await self._edit_as_text(principal, table)
         only_valid = "valid" in texts or "finish" in texts
         try:
-            if "titles" in texts:
+            if "titles" in texts and not table.is_reassigned:
                 return await self._update_titles(request, principal, table, state, _words(texts["titles"]))
             if "remove" in texts:
                 table = await self._without_duplicates(request, principal, table, _words(texts["remove"]))
             if "remove_repeated" in texts:
                 table = await asyncio.to_thread(lambda: table.without(table.repeated_rows))
-            if texts.keys() & {"check", "remove", "remove_repeated"}:
+            if table.is_reassigned or texts.keys() & {"check", "remove", "remove_repeated"}:
                 errors = await self._check(request, principal, table)
                 return await self._preview(request, principal, table, state, errors)
             checksums_to_skip = _words(texts.get("finish", b""))
@@ -366,7 +366,6 @@ async def _table_page(
     `nothing_created` means that the user has tried to create the links, but none were created.
     """
     repeated = await asyncio.to_thread(lambda: table.repeated_rows)
-    extra_rows = (each for each in repeated if not table.has_code(each) and each not in errors.messages)
     return await render(
         "import_table.html",
         table=table.first_part(),
@@ -376,7 +375,9 @@ async def _table_page(
         suggested_codes=errors.suggested_codes,
         duplicates=duplicates or {},
         repeated=repeated,
-        extra_rows=await asyncio.to_thread(dict, ((each, table.numbers[each]) for each in extra_rows)),
+        row_numbers=table.numbers,
+        filled_columns=await asyncio.to_thread(lambda: table.filled_columns),
+        is_reassigned=table.is_reassigned,
         existing=existing or {},
         new_titles=new_titles or {},
         max_new_titles=MAX_NEW_TITLES,

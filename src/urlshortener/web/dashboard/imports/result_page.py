@@ -23,6 +23,7 @@ from urlshortener.web.dashboard.link_counts import ExportedClicks
 from urlshortener.web.dashboard.links.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import render
 from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.translation import translate
 
 _SHOWN_LINKS = 100
 _MAX_COPIED_ROWS = 5_000  # including empty ones
@@ -73,7 +74,7 @@ class ImportResultPage:
             total=total,
             existing=state.existing,
             skipped=state.skipped,
-            skipped_rows=list(filter(COUNT.fullmatch, request.query_params.getlist("skipped")[:_MAX_NAMED_ROWS])),
+            skipped_rows=_skipped_rows(request),
             origin=origin,
             address=request.url.path,
             shown=_SHOWN_LINKS,
@@ -88,6 +89,12 @@ class ImportResultPage:
             if len(links) >= total:
                 break
         return links
+
+
+def _skipped_rows(request: Request) -> Sequence[str]:
+    """Return the names of the rows that `result_url` has put into the URL."""
+    numbers = filter(COUNT.fullmatch, request.query_params.getlist("skipped")[:_MAX_NAMED_ROWS])
+    return [translate(Message("row %(row)s", row=int(number))) for number in numbers]
 
 
 def _with_gaps(links: Mapping[int, Link]) -> Sequence[Link | None]:

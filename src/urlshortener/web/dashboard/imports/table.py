@@ -48,6 +48,7 @@ COLUMNS = {**_LINK_COLUMNS, **{name: label for name, (label, _) in PARAMETERS.it
 """The label of each column. UTM parameters have columns of their own, so that correcting a URL does not remove them."""
 
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
+_FORMER = "former_"  # with its old name, a column would be used again after "Edit as text"
 _AMBIGUOUS_NAMES = {"source": "utm_source", "channel": "utm_source", "medium": "utm_medium", "campaign": "utm_campaign"}
 _DATE_NAMES = {
     **dict.fromkeys(("start", "startdate", "firstday", "validfrom"), "starts_at"),
@@ -79,6 +80,7 @@ class LinkTable:
     unused: Sequence[Sequence[str]] = ()  # unknown columns: the name, followed by a cell for each row
     warnings: Sequence[str] = ()
     added_tags: str = ""  # separated by commas; added to every link
+    is_reassigned: bool = False  # whether the form has just given a column another field
 
     @classmethod
     def read(cls, content: bytes) -> "LinkTable":
@@ -123,14 +125,17 @@ class LinkTable:
         if left_out := set(form["leave_out"]):
             cells = {name: _cleared(column, left_out) for name, column in cells.items()}
             unknown = [[name, *_cleared(column, left_out)] for name, *column in unknown]
-        cells, unused = _assign_columns(cells, unknown, form)
+        moves = {name: field for name in cells if (field := "".join(form.get(f"column-{name}", [name]))) != name}
+        chosen = [("".join(form[f"column-{place}"]), column) for place, column in enumerate(unknown)]
+        cells, unused = _assign_columns(cells, moves, chosen)
         rows = list(zip(*cells.values(), strict=True))
         numbers = [*map(int, re.findall("[0-9]{1,9}", " ".join(form["numbers"]))), *rest.numbers]
-        is_numbered = len(numbers) == len(rows)  # a form from the previous version has no numbers
+        if len(numbers) != len(rows):  # a form from the previous version has no numbers
+            numbers = list(range(1, len(rows) + 1))
         tags = "".join(form["added_tags"])
         if len(tags) > MAX_ADDED_TAGS_LENGTH:
             raise InvalidBody(Message("The tags must have at most %(max)s characters.", max=MAX_ADDED_TAGS_LENGTH))
-        return cls(list(cells), rows, numbers if is_numbered else range(1, len(rows) + 1), unused, added_tags=tags)
+        return cls(list(cells), rows, numbers, unused, added_tags=tags, is_reassigned=bool(moves))
 
     @property
     def text(self) -> str:
@@ -162,8 +167,8 @@ class LinkTable:
 
     @property
     def unused_fields(self) -> Sequence[tuple[str, str]]:
-        """The name of each unknown column, and the value of the form field that contains the column."""
-        return [(column[0], format_rows([column]).strip()) for column in self.unused]
+        """The label of each unused column, and the value of the form field that contains the column."""
+        return [(_label_of_unused(column[0]), format_rows([column]).strip()) for column in self.unused]
 
     @property
     def filled_columns(self) -> Sequence[str]:
@@ -187,9 +192,6 @@ class LinkTable:
             if any(row) and first != number:
                 repeated[position] = first
         return repeated
-
-    def has_code(self, position: int) -> bool:
-        return "code" in self.columns and bool(self.rows[position][self.columns.index("code")])
 
     def without(self, positions: Container[int]) -> "LinkTable":
         """Return a table without these rows. The others keep their numbers."""
@@ -259,30 +261,40 @@ def _cleared(column: Sequence[str], positions: Container[str]) -> list[str]:
 
 
 def _assign_columns(
-    cells: Mapping[str, list[str]], unknown: Sequence[list[str]], form: Mapping[str, Sequence[str]]
+    cells: Mapping[str, list[str]], moves: Mapping[str, str], unknown: Sequence[tuple[str, list[str]]]
 ) -> tuple[dict[str, list[str]], list[list[str]]]:
-    """Apply the choices in the form. Return the cells by column, and the columns that are not used."""
-    choices = {name: "".join(form.get(f"column-{name}", [name])) for name in cells}
-    moved = [name for name, choice in choices.items() if choice != name]
-    assigned = {name: column for name, column in cells.items() if name not in moved}
-    assigned |= {name: [""] * len(cells[name]) for name in moved if name in _ALWAYS_SHOWN}
-    pending = [("".join(form.get(f"column-{place}", ())), column) for place, column in enumerate(unknown)]
-    # With its old name, the column would be used again after "Edit as text".
-    pending += [(choices[name], [f"former_{name}", *cells[name]]) for name in moved]
-    for choice, column in pending:
-        if choice in COLUMNS:
-            _use_column(assigned, choice, column[1:])
-    unused = [column for choice, column in pending if choice not in COLUMNS]
+    """Apply the choices in the form. Return the cells by column, and the columns that are not used. No cell is lost.
+
+    `moves` has the new field of each column that gets another one. `unknown` has the chosen field of each other column.
+    """
+    assigned = {name: column for name, column in cells.items() if name not in moves}
+    assigned |= {name: [""] * len(cells[name]) for name in moves if name in _ALWAYS_SHOWN}
+    moved = [(choice, [_FORMER + name, *cells[name]]) for name, choice in moves.items()]
+    unused = []
+    for choice, (name, *column) in [*unknown, *moved]:
+        if choice not in COLUMNS:
+            unused.append([name, *column])
+        elif replaced := _use_column(assigned, choice, column):
+            unused.append([_FORMER + choice, *replaced])
     return {name: assigned[name] for name in COLUMNS if name in assigned}, unused
 
 
-def _use_column(cells: dict[str, list[str]], name: str, column: Sequence[str]) -> None:
-    """Add a column to `cells` as one of COLUMNS. Tags are added to the existing ones; other values replace them."""
-    pairs = itertools.zip_longest(cells.get(name, []), column, fillvalue="")
+def _use_column(cells: dict[str, list[str]], name: str, column: list[str]) -> Sequence[str]:
+    """Merge a column into one of COLUMNS. If their cells conflict, replace that column and return its old cells."""
+    pairs = list(itertools.zip_longest(cells.get(name, []), column, fillvalue=""))
     if name == "tags":
         cells[name] = [", ".join(filter(None, pair)) for pair in pairs]
+    elif any(old and new and old != new for old, new in pairs):
+        replaced, cells[name] = cells[name], column
+        return replaced
     else:
         cells[name] = [new or old for old, new in pairs]
+    return ()
+
+
+def _label_of_unused(name: str) -> str:
+    label = name.startswith(_FORMER) and COLUMNS.get(name.removeprefix(_FORMER))
+    return translate(Message("Previously “%(column)s”", column=label)) if label else name
 
 
 def _parameter_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Mapping[str, str]:
