@@ -1,4 +1,4 @@
-"""Reads links from rows of the table `links`, and keeps their times from decreasing."""
+"""The rows of the table `links`."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime

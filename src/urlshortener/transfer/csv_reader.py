@@ -14,7 +14,7 @@ from urlshortener.errors import InvalidBody
 from urlshortener.field_synonyms import find
 from urlshortener.messages import Message
 
-_MAX_COLUMNS = 100
+MAX_COLUMNS = 100
 _MAX_TITLE_LINES = 10
 _CHUNK_BYTES = 1 << 20
 _SEPARATORS = ",;\t"
@@ -62,8 +62,8 @@ def read_table(file: BinaryIO) -> Table:
     first = next(rows, None)
     if first is None:
         raise InvalidBody(Message("The file is empty."))
-    if len(first.cells) > _MAX_COLUMNS:
-        raise InvalidBody(Message("The file has more than %(max)s columns.", max=_MAX_COLUMNS))
+    if len(first.cells) > MAX_COLUMNS:
+        raise InvalidBody(Message("The file has more than %(max)s columns.", max=MAX_COLUMNS))
     if not any(map(_URL.match, first.cells)):
         return Table(first.cells, separator, rows)
     if len(list(filter(None, first.cells))) > 1:

@@ -163,11 +163,29 @@ async def test_two_columns_can_be_swapped(browser: httpx.AsyncClient, in_one_req
     assert (link["code"], link["title"]) == ("ant", "Sale")
 
 
-async def test_columns_are_merged_unless_their_cells_conflict(browser: httpx.AsyncClient) -> None:
-    page = await check(browser, "url,title,note\nexample.com/a,Ant,\nexample.com/b,,Bee")
-    page = await choose(browser, page, "note", "title")
-    assert "Previously" not in page.text
-    assert [link["title"] for link in await create(browser, TableForm(page.text).fields)] == ["Ant", "Bee"]
+@pytest.mark.parametrize("other", ["tags", "note"])
+async def test_a_moved_column_is_never_merged(browser: httpx.AsyncClient, other: str) -> None:
+    page = await check(browser, f"url,title,{other}\nexample.com/a,ant,\nexample.com/b,,bee")
+    page = await choose(browser, page, "title", other)
+    links = await create(browser, [*TableForm(page.text).fields, ("column-0", "title")])
+    assert [(link["title"], link[other]) for link in links] == [("", "ant"), ("bee", "")]
+
+
+async def test_an_unknown_column_that_replaces_another_is_previewed_first(browser: httpx.AsyncClient) -> None:
+    page = await choose(browser, await check(browser, "url,title,Foo\nexample.com/a,Ant,Bee"), "0", "title")
+    assert "The columns have changed." in text_of(page) and "Previously “Title”" in text_of(page)
+
+
+async def test_the_only_filled_column_can_be_replaced_in_two_steps(browser: httpx.AsyncClient) -> None:
+    page = await choose(browser, await check(browser, "url,Foo\nexample.com/a,example.org/b"), "url", "")
+    [position] = re.findall(r'<label for="column-(\d)">Foo<', page.text)
+    [link] = await create(browser, [*TableForm(page.text).fields, (f"column-{position}", "url")])
+    assert link["url"] == "https://example.org/b"
+
+
+async def test_a_form_with_too_many_unused_columns_is_rejected(browser: httpx.AsyncClient) -> None:
+    fields = TableForm((await check(browser, "url\nexample.com")).text).fields
+    assert (await send(browser, [*fields, *[("unused", "a,b")] * 500], check="yes")).status_code == 422
 
 
 async def test_a_column_can_be_reassigned_if_only_later_parts_have_cells(browser: httpx.AsyncClient) -> None:

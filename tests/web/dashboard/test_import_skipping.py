@@ -107,7 +107,9 @@ async def test_the_result_counts_rows_with_errors_and_existing_links_separately(
 )
 async def test_the_result_names_the_skipped_rows(browser: httpx.AsyncClient, invalid: int, rows: str) -> None:
     page = await check(browser, "url\nexample.com/a" + "\nno address" * invalid)
-    assert f"Skipped: {rows} Copy" in text_of(await browser.get((await finish(browser, page)).headers["Location"]))
+    assert f"In your table: {rows} Copy" in text_of(
+        await browser.get((await finish(browser, page)).headers["Location"])
+    )
 
 
 async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncClient) -> None:

@@ -165,7 +165,8 @@ class ImportPages:
         """Create the links of a table that was checked, check it again, update titles, or return to its text."""
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
         state = ImportState.parse(_decode(texts["id"]))
-        if not (state.done or state.existing) and not any(map(any, table.rows)):
+        wants_preview = table.is_reassigned or bool(texts.keys() & {"check", "remove", "remove_repeated"})
+        if not (state.done or state.existing or (wants_preview and table.unused) or any(map(any, table.rows))):
             raise InvalidBody(Message("The table is empty."))
         if "back" in texts:
             return await self._edit_as_text(principal, table)
@@ -177,7 +178,7 @@ class ImportPages:
                 table = await self._without_duplicates(request, principal, table, _words(texts["remove"]))
             if "remove_repeated" in texts:
                 table = await asyncio.to_thread(lambda: table.without(table.repeated_rows))
-            if table.is_reassigned or texts.keys() & {"check", "remove", "remove_repeated"}:
+            if wants_preview:
                 errors = await self._check(request, principal, table)
                 return await self._preview(request, principal, table, state, errors)
             checksums_to_skip = _words(texts.get("finish", b""))
@@ -377,7 +378,6 @@ async def _table_page(
         repeated=repeated,
         row_numbers=table.numbers,
         filled_columns=await asyncio.to_thread(lambda: table.filled_columns),
-        is_reassigned=table.is_reassigned,
         existing=existing or {},
         new_titles=new_titles or {},
         max_new_titles=MAX_NEW_TITLES,

@@ -19,7 +19,7 @@ from urlshortener.field_synonyms import find, plain_name
 from urlshortener.links.tags import split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
-from urlshortener.transfer.csv_reader import TableRow, read_table
+from urlshortener.transfer.csv_reader import MAX_COLUMNS, TableRow, read_table
 from urlshortener.transfer.spreadsheet import format_rows, match_columns, read_links, redundant_columns, unknown_columns
 from urlshortener.web.dashboard.link_form import with_scheme
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters, parameters_of
@@ -77,10 +77,10 @@ class LinkTable:
     columns: Sequence[str]  # names in COLUMNS
     rows: Sequence[Sequence[str]]
     numbers: Sequence[int]  # of the rows, as in the spreadsheet that they came from
-    unused: Sequence[Sequence[str]] = ()  # unknown columns: the name, followed by a cell for each row
+    unused: Sequence[Sequence[str]] = ()  # unknown or replaced columns: the name, followed by a cell for each row
     warnings: Sequence[str] = ()
     added_tags: str = ""  # separated by commas; added to every link
-    is_reassigned: bool = False  # whether the form has just given a column another field
+    is_reassigned: bool = False  # whether the form has just moved or replaced the cells of a field
 
     @classmethod
     def read(cls, content: bytes) -> "LinkTable":
@@ -120,7 +120,7 @@ class LinkTable:
         pairs = itertools.zip_longest(map(_read_column, form["unused"]), rest.unused, fillvalue=())
         unknown = [[*shown, *packed[1:]] if shown else [*packed] for shown, packed in pairs]
         lengths = {*map(len, cells.values()), *(len(column) - 1 for column in unknown)}
-        if "url" not in cells or len(lengths) > 1 or len(cells["url"]) > MAX_ROWS:
+        if "url" not in cells or len(lengths) > 1 or len(cells["url"]) > MAX_ROWS or len(unknown) > MAX_COLUMNS:
             raise InvalidBody(Message("The form is not complete."))
         if left_out := set(form["leave_out"]):
             cells = {name: _cleared(column, left_out) for name, column in cells.items()}
@@ -128,6 +128,7 @@ class LinkTable:
         moves = {name: field for name in cells if (field := "".join(form.get(f"column-{name}", [name]))) != name}
         chosen = [("".join(form[f"column-{place}"]), column) for place, column in enumerate(unknown)]
         cells, unused = _assign_columns(cells, moves, chosen)
+        is_reassigned = bool(moves) or len(unused) > sum(field not in COLUMNS for field, _ in chosen)
         rows = list(zip(*cells.values(), strict=True))
         numbers = [*map(int, re.findall("[0-9]{1,9}", " ".join(form["numbers"]))), *rest.numbers]
         if len(numbers) != len(rows):  # a form from the previous version has no numbers
@@ -135,7 +136,7 @@ class LinkTable:
         tags = "".join(form["added_tags"])
         if len(tags) > MAX_ADDED_TAGS_LENGTH:
             raise InvalidBody(Message("The tags must have at most %(max)s characters.", max=MAX_ADDED_TAGS_LENGTH))
-        return cls(list(cells), rows, numbers, unused, added_tags=tags, is_reassigned=bool(moves))
+        return cls(list(cells), rows, numbers, unused, added_tags=tags, is_reassigned=is_reassigned)
 
     @property
     def text(self) -> str:
@@ -216,7 +217,7 @@ class LinkTable:
         unused = [[column[0], *(column[position + 1] for position in positions)] for column in self.unused]
         rows = [self.rows[position] for position in positions]
         numbers = [self.numbers[position] for position in positions]
-        return LinkTable(self.columns, rows, numbers, unused, added_tags=self.added_tags)
+        return dataclasses.replace(self, rows=rows, numbers=numbers, unused=unused, warnings=())
 
     def links(self, zone: tzinfo) -> Mapping[int, NewLink | InvalidRequest]:
         """Return the link or the error of each row that is not empty, by its position."""
@@ -261,35 +262,27 @@ def _cleared(column: Sequence[str], positions: Container[str]) -> list[str]:
 
 
 def _assign_columns(
-    cells: Mapping[str, list[str]], moves: Mapping[str, str], unknown: Sequence[tuple[str, list[str]]]
+    cells: Mapping[str, list[str]], moves: Mapping[str, str], chosen: Sequence[tuple[str, list[str]]]
 ) -> tuple[dict[str, list[str]], list[list[str]]]:
-    """Apply the choices in the form. Return the cells by column, and the columns that are not used. No cell is lost.
+    """Return the cells by field, and the unused columns, after the choices in a form. No cell is lost.
 
-    `moves` has the new field of each column that gets another one. `unknown` has the chosen field of each other column.
+    `moves` maps old fields to new ones. `chosen` has each unused column with the field that was chosen for it.
+    If a field is already filled, its column becomes unused. As an exception, an unused column is appended to the tags.
     """
     assigned = {name: column for name, column in cells.items() if name not in moves}
     assigned |= {name: [""] * len(cells[name]) for name in moves if name in _ALWAYS_SHOWN}
-    moved = [(choice, [_FORMER + name, *cells[name]]) for name, choice in moves.items()]
+    moved = [(field, [_FORMER + name, *cells[name]]) for name, field in moves.items()]
     unused = []
-    for choice, (name, *column) in [*unknown, *moved]:
-        if choice not in COLUMNS:
+    for position, (field, (name, *column)) in enumerate([*moved, *chosen]):
+        old = assigned.get(field, [])
+        if field not in COLUMNS:
             unused.append([name, *column])
-        elif replaced := _use_column(assigned, choice, column):
-            unused.append([_FORMER + choice, *replaced])
+        elif field == "tags" and any(old) and position >= len(moved):
+            assigned[field] = [", ".join(filter(None, pair)) for pair in zip(old, column, strict=True)]
+        else:
+            unused += [[_FORMER + field, *old]] if any(old) else []
+            assigned[field] = column
     return {name: assigned[name] for name in COLUMNS if name in assigned}, unused
-
-
-def _use_column(cells: dict[str, list[str]], name: str, column: list[str]) -> Sequence[str]:
-    """Merge a column into one of COLUMNS. If their cells conflict, replace that column and return its old cells."""
-    pairs = list(itertools.zip_longest(cells.get(name, []), column, fillvalue=""))
-    if name == "tags":
-        cells[name] = [", ".join(filter(None, pair)) for pair in pairs]
-    elif any(old and new and old != new for old, new in pairs):
-        replaced, cells[name] = cells[name], column
-        return replaced
-    else:
-        cells[name] = [new or old for old, new in pairs]
-    return ()
 
 
 def _label_of_unused(name: str) -> str:
