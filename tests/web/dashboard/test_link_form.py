@@ -328,5 +328,6 @@ async def test_forwarding_is_kept_for_a_similar_link_and_after_an_error(
 
 async def test_tens_of_thousands_of_tags_are_read_in_linear_time(browser: httpx.AsyncClient) -> None:
     start = time.process_time()
-    await browser.post("/ui", data={"url": "example.com", "tags": "a," * 30_000, "shown_tags": "b, " * 24_000})
-    assert time.process_time() - start < 3  # it takes 0.1 s; quadratic time would take 6 s or more
+    form = {"url": "example.com", "tags": "a," * 30_000, "shown_tags": "b, " * 24_000}
+    assert (await browser.post("/ui", data=form)).status_code == 303
+    assert time.process_time() - start < 3  # with quadratic time, it took 5.5 s

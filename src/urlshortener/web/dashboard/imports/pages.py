@@ -172,8 +172,6 @@ class ImportPages:
             return await self._edit_as_text(principal, table)
         only_valid = "valid" in texts or "finish" in texts
         try:
-            if "titles" in texts and not table.is_reassigned:
-                return await self._update_titles(request, principal, table, state, _words(texts["titles"]))
             if "remove" in texts:
                 table = await self._without_duplicates(request, principal, table, _words(texts["remove"]))
             if "remove_repeated" in texts:
@@ -181,6 +179,8 @@ class ImportPages:
             if wants_preview:
                 errors = await self._check(request, principal, table)
                 return await self._preview(request, principal, table, state, errors)
+            if "titles" in texts:
+                return await self._update_titles(request, principal, table, state, _words(texts["titles"]))
             checksums_to_skip = _words(texts.get("finish", b""))
             return await self._submit_part(
                 request, principal, table, state, only_valid=only_valid, checksums_to_skip=checksums_to_skip

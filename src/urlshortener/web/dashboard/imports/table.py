@@ -80,7 +80,7 @@ class LinkTable:
     unused: Sequence[Sequence[str]] = ()  # unknown or replaced columns: the name, followed by a cell for each row
     warnings: Sequence[str] = ()
     added_tags: str = ""  # separated by commas; added to every link
-    is_reassigned: bool = False  # whether the form has just moved or replaced the cells of a field
+    is_reassigned: bool = False  # whether the form has just moved or replaced a column
 
     @classmethod
     def read(cls, content: bytes) -> "LinkTable":
@@ -125,18 +125,16 @@ class LinkTable:
         if left_out := set(form["leave_out"]):
             cells = {name: _cleared(column, left_out) for name, column in cells.items()}
             unknown = [[name, *_cleared(column, left_out)] for name, *column in unknown]
-        moves = {name: field for name in cells if (field := "".join(form.get(f"column-{name}", [name]))) != name}
-        chosen = [("".join(form[f"column-{place}"]), column) for place, column in enumerate(unknown)]
-        cells, unused = _assign_columns(cells, moves, chosen)
-        is_reassigned = bool(moves) or len(unused) > sum(field not in COLUMNS for field, _ in chosen)
-        rows = list(zip(*cells.values(), strict=True))
+        unused, is_reassigned = _assign_columns(cells, unknown, form)
+        columns = [name for name in COLUMNS if name in cells]
+        rows = list(zip(*(cells[name] for name in columns), strict=True))
         numbers = [*map(int, re.findall("[0-9]{1,9}", " ".join(form["numbers"]))), *rest.numbers]
         if len(numbers) != len(rows):  # a form from the previous version has no numbers
             numbers = list(range(1, len(rows) + 1))
         tags = "".join(form["added_tags"])
         if len(tags) > MAX_ADDED_TAGS_LENGTH:
             raise InvalidBody(Message("The tags must have at most %(max)s characters.", max=MAX_ADDED_TAGS_LENGTH))
-        return cls(list(cells), rows, numbers, unused, added_tags=tags, is_reassigned=is_reassigned)
+        return cls(columns, rows, numbers, unused, added_tags=tags, is_reassigned=is_reassigned)
 
     @property
     def text(self) -> str:
@@ -262,27 +260,37 @@ def _cleared(column: Sequence[str], positions: Container[str]) -> list[str]:
 
 
 def _assign_columns(
-    cells: Mapping[str, list[str]], moves: Mapping[str, str], chosen: Sequence[tuple[str, list[str]]]
-) -> tuple[dict[str, list[str]], list[list[str]]]:
-    """Return the cells by field, and the unused columns, after the choices in a form. No cell is lost.
+    cells: dict[str, list[str]], unused: Sequence[list[str]], form: Mapping[str, Sequence[str]]
+) -> tuple[list[list[str]], bool]:
+    """Apply the fields that were chosen in the form to `cells`. No cell is lost: a replaced column becomes unused.
 
-    `moves` maps old fields to new ones. `chosen` has each unused column with the field that was chosen for it.
-    If a field is already filled, its column becomes unused. As an exception, an unused column is appended to the tags.
+    Return the unused columns, and whether a column was moved or replaced.
     """
-    assigned = {name: column for name, column in cells.items() if name not in moves}
-    assigned |= {name: [""] * len(cells[name]) for name in moves if name in _ALWAYS_SHOWN}
-    moved = [(field, [_FORMER + name, *cells[name]]) for name, field in moves.items()]
-    unused = []
-    for position, (field, (name, *column)) in enumerate([*moved, *chosen]):
-        old = assigned.get(field, [])
-        if field not in COLUMNS:
-            unused.append([name, *column])
-        elif field == "tags" and any(old) and position >= len(moved):
-            assigned[field] = [", ".join(filter(None, pair)) for pair in zip(old, column, strict=True)]
+    moves = {name: field for name in cells if (field := "".join(form.get(f"column-{name}", [name]))) != name}
+    moved = {name: cells.pop(name) for name in moves}
+    cells |= {name: [""] * len(column) for name, column in moved.items() if name in _ALWAYS_SHOWN}
+    replaced, unassigned = [], []
+    for name, field in moves.items():
+        if field in COLUMNS:
+            replaced += _replace_column(cells, field, moved[name])
         else:
-            unused += [[_FORMER + field, *old]] if any(old) else []
-            assigned[field] = column
-    return {name: assigned[name] for name in COLUMNS if name in assigned}, unused
+            unassigned.append([_FORMER + name, *moved[name]])
+    for place, (name, *column) in enumerate(unused):
+        field = "".join(form.get(f"column-{place}", ()))
+        if field == "tags":
+            pairs = itertools.zip_longest(cells.get(field, []), column, fillvalue="")
+            cells[field] = [", ".join(filter(None, pair)) for pair in pairs]
+        elif field in COLUMNS:
+            replaced += _replace_column(cells, field, column)
+        else:
+            unassigned.append([name, *column])
+    return unassigned + replaced, bool(moves or replaced)
+
+
+def _replace_column(cells: dict[str, list[str]], field: str, column: list[str]) -> list[list[str]]:
+    """Set the cells of a field. Return its previous cells as an unused column, or nothing if they were empty."""
+    old, cells[field] = cells.get(field, []), column
+    return [[_FORMER + field, *old]] if any(old) else []
 
 
 def _label_of_unused(name: str) -> str:
