@@ -12,15 +12,29 @@ FIRST_SPACE = ""
 
 
 class Role(StrEnum):
-    """What somebody may do. Each role may also do everything that the roles before it may do."""
+    """What somebody may do."""
 
+    CREATOR = "creator"  # create links, but read nothing
     VIEWER = "viewer"  # read links and counts
-    EDITOR = "editor"  # create, change and delete links and tags
-    ADMIN = "admin"  # manage people and API keys
+    EDITOR = "editor"  # do both, and change or delete links and tags
+    ADMIN = "admin"  # also manage people and API keys
 
 
-_ORDER = list(Role)
-_NAMES = {Role.VIEWER: Message("viewer"), Role.EDITOR: Message("editor"), Role.ADMIN: Message("admin")}
+PERSON_ROLES = (Role.VIEWER, Role.EDITOR, Role.ADMIN)
+"""The roles that people can have, the lowest first. Only API keys can be creators, because every page reads links."""
+
+_INCLUDED_ROLES = {
+    Role.CREATOR: {Role.CREATOR},
+    Role.VIEWER: {Role.VIEWER},
+    Role.EDITOR: {Role.CREATOR, Role.VIEWER, Role.EDITOR},
+    Role.ADMIN: set(Role),
+}
+_NAMES = {
+    Role.CREATOR: Message("creator"),
+    Role.VIEWER: Message("viewer"),
+    Role.EDITOR: Message("editor"),
+    Role.ADMIN: Message("admin"),
+}
 _SPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
 
 
@@ -38,11 +52,11 @@ class Principal:
         return self == ADMIN
 
     def has(self, role: Role) -> bool:
-        """Return whether the principal has this role or a higher one."""
-        return _ORDER.index(self.role) >= _ORDER.index(role)
+        """Return whether the principal may do everything that this role allows."""
+        return role in _INCLUDED_ROLES[self.role]
 
     def require(self, role: Role) -> None:
-        """Raise Forbidden unless the principal has this role or a higher one."""
+        """Raise Forbidden unless the principal may do everything that this role allows."""
         if not self.has(role):
             raise Forbidden(
                 Message(

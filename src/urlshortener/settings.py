@@ -24,7 +24,7 @@ import ada_url
 from urlshortener.branding import brand
 from urlshortener.clock import find_zone
 from urlshortener.errors import ConfigError
-from urlshortener.principal import Role
+from urlshortener.principal import PERSON_ROLES, Role
 
 Network = IPv4Network | IPv6Network
 
@@ -236,8 +236,8 @@ _MAX_LOGO_BYTES = 16 * 1024  # every page contains the logo
 def _group_roles(text: str) -> Mapping[str, Role]:
     """Parse `group=role,group=role`."""
     pairs = [part.strip().rpartition("=") for part in text.split(",") if part.strip()]
-    if not all(group and role in list(Role) for group, _, role in pairs):
-        raise ValueError(f"a comma-separated list such as staff=editor, with the roles {', '.join(Role)}")
+    if not all(group and role in PERSON_ROLES for group, _, role in pairs):
+        raise ValueError(f"a comma-separated list such as staff=editor, with the roles {', '.join(PERSON_ROLES)}")
     return {group: Role(role) for group, _, role in pairs}
 
 

@@ -138,6 +138,17 @@ def valid_request(method: str, path: str, code: str, id_: UUID) -> dict[str, Any
     return {"method": method, "url": url, "params": parameters, "json": bodies.get((method, path))}
 
 
+def roles_for(method: str, path: str) -> set[Role]:
+    """Return the roles that may use an operation."""
+    if path.startswith(("/api/v1/keys", "/api/v1/people")):
+        return {Role.ADMIN}
+    if method == "GET":
+        return {Role.VIEWER, Role.EDITOR, Role.ADMIN}
+    if path in ("/api/v1/urls", "/api/v1/urls/bulk"):
+        return {Role.CREATOR, Role.EDITOR, Role.ADMIN}
+    return {Role.EDITOR, Role.ADMIN}
+
+
 @pytest.mark.parametrize("role", Role)
 @pytest.mark.parametrize(("space_of_key", "space"), [("", ""), ("team", "team"), ("team", ""), ("", "team")])
 async def test_every_operation_accepts_exactly_the_roles_that_it_needs_in_their_own_space(
@@ -152,7 +163,7 @@ async def test_every_operation_accepts_exactly_the_roles_that_it_needs_in_their_
     space_of_key: str,
     space: str,
 ) -> None:
-    """Viewers read, editors also change links and tags, and admins also manage keys. Other spaces seem empty."""
+    """Other spaces seem empty."""
     database = SqliteDatabase(tmp_path / "links.db", is_shared=True)
     keys, owner = ApiKeys(database, clock), admin_of(space)
     _, secret = await keys.create(admin_of(space_of_key), "a key", role)
@@ -177,10 +188,7 @@ async def test_every_operation_accepts_exactly_the_roles_that_it_needs_in_their_
                 resource = path.split("/")[3]
                 id_ = person.id if resource == "people" else key.id
                 answer = await client.request(**valid_request(method, path, code, id_))
-                needed = (
-                    Role.ADMIN if resource in ("keys", "people") else Role.VIEWER if method == "GET" else Role.EDITOR
-                )
-                if list(Role).index(role) < list(Role).index(needed):
+                if role not in roles_for(method, path):
                     expected = {403}
                 elif resource == "people":  # they belong to the first space
                     expected = {404} if space_of_key else {200, 201, 204}

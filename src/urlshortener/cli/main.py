@@ -16,7 +16,7 @@ import uvloop
 from urlshortener import __version__
 from urlshortener.errors import ConfigError, InvalidRequest, Unavailable
 from urlshortener.links.selection import STATES, UNCLICKED
-from urlshortener.principal import Role
+from urlshortener.principal import PERSON_ROLES, Role
 from urlshortener.server.garbage_collection import collect_rarely
 from urlshortener.settings import TABLE, Settings
 
@@ -130,7 +130,7 @@ def _parser() -> argparse.ArgumentParser:
         if name == "invite":
             command.add_argument("email", help="e-mail address of the person")
             text = "viewer: read. editor: also change links. admin: everything (default: keep the role, or editor)"
-            command.add_argument("--role", choices=list(Role), metavar="ROLE", help=text)
+            command.add_argument("--role", choices=PERSON_ROLES, metavar="ROLE", help=text)
         if name == "import":
             command.add_argument("file", type=Path, metavar="FILE", help="CSV file with column names in the first row")
             _add_server(command)
@@ -219,7 +219,7 @@ def _add_keys(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(dest="action", required=True, metavar="create | list | revoke")
     create = actions.add_parser("create", help="Create a key and print it. It cannot be shown again.")
     create.add_argument("name", help="who or what uses the key")
-    text = "viewer: read. editor: also change links and tags. admin: also manage keys (default: editor)"
+    text = "viewer: only read. creator: only create links. editor (default): manage links. admin: also manage keys"
     create.add_argument("--role", choices=list(Role), default=Role.EDITOR, metavar="ROLE", help=text)
     create.add_argument("--expires-at", metavar="TIME", help="when the key stops working, such as 2030-12-31")
     text = "the space whose links the key can see and change, such as team-a (default: the one that the pages show)"

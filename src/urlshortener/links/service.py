@@ -87,20 +87,21 @@ class LinkService:
         Raises InvalidUrl, InvalidCode, InvalidBody, InvalidParameter, ExpiryInPast, CodeTaken or KeyReused, or Gone if
         the earlier link was deleted.
         """
-        principal.require(Role.EDITOR)
-        link = await self._writer.create(self._validator.draft(principal, new, own_hosts, self._now()))
-        if link.is_deleted:
-            raise _deleted()
-        return link
+        principal.require(Role.CREATOR)
+        draft = self._validator.draft(principal, new, own_hosts, self._now())
+        outcome = _outcome_for(principal, draft, await self._writer.create(draft))
+        if isinstance(outcome, InvalidRequest):
+            raise outcome
+        return outcome
 
     async def create_or_reuse(self, principal: Principal, new: NewLink, own_hosts: OwnHosts) -> tuple[Link, bool]:
         """Like `create`, but if `new.reuse` is set, return an active link with the same values if there is one.
 
         The values are the target, the options and, if the client has chosen one, the code. Also return whether the link
-        is new. Two concurrent requests may still create two links.
+        is new. Two concurrent requests may still create two links. A creator only gets links that it has created.
         """
         if new.reuse:
-            principal.require(Role.EDITOR)
+            principal.require(Role.CREATOR)
             link = await self._find_same(principal, self._validator.draft(principal, new, own_hosts, self._now()))
             if link is not None:
                 return link, False
@@ -110,8 +111,9 @@ class LinkService:
         """Return an active link with the values of this draft, unless its idempotency key was already used."""
         if draft.key and await self._repository.find_created(draft.key, draft.key, space=principal.space):
             return None
-        selection = LinkFilter(target=draft.target, state=ACTIVE)
-        page = await self.list(principal, _MAX_COMPARED, selection=selection)
+        created_by = None if principal.has(Role.VIEWER) else principal.name
+        selection = LinkFilter(target=draft.target, state=ACTIVE, created_by=created_by, space=principal.space)
+        page = await self._read_page(_MAX_COMPARED, None, selection, CREATED)
         return next((link for link in page.links if _is_same(link, draft)), None)
 
     async def create_many(
@@ -121,13 +123,12 @@ class LinkService:
 
         The errors are those that `create` would raise.
         """
-        principal.require(Role.EDITOR)
+        principal.require(Role.CREATOR)
         now = self._now()
         ids = sorted((codes.random_id() for _ in new), reverse=True)  # so that lists keep the order of the request
         drafts = [self._draft_or_error(principal, each, own_hosts, now, id_) async for each, id_ in _in_steps(new, ids)]
         created = iter(await self._writer.create_many([draft for draft in drafts if isinstance(draft, Draft)]))
-        outcomes = [next(created) if isinstance(draft, Draft) else draft for draft in drafts]
-        return [_deleted() if isinstance(each, Link) and each.is_deleted else each for each in outcomes]
+        return [_outcome_for(principal, each, next(created)) if isinstance(each, Draft) else each for each in drafts]
 
     async def check_many(
         self, principal: Principal, new: Sequence[NewLink], own_hosts: OwnHosts
@@ -442,7 +443,9 @@ class LinkService:
     ) -> LinkPage:
         """Return at most `limit` links. `sort` is one of SORTS. Raises InvalidParameter if the filter is invalid."""
         principal.require(Role.VIEWER)
-        selection = self._validator.check_filter(principal, selection)
+        return await self._read_page(limit, after, self._validator.check_filter(principal, selection), sort)
+
+    async def _read_page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
         with timeout_as_unavailable():
             async with asyncio.timeout(PAGE_SECONDS):
                 return await self._repository.page(limit, after, selection, sort)
@@ -514,8 +517,17 @@ def _is_same(link: Link, draft: Draft) -> bool:
     return has_code and all(getattr(link, name) == getattr(draft, name) for name in REUSE_FIELDS)
 
 
-def _deleted() -> Gone:
-    return Gone(Message("The link that was created with this Idempotency-Key has been deleted."), "Idempotency-Key")
+def _outcome_for(principal: Principal, draft: Draft, stored: Link | InvalidRequest) -> Link | InvalidRequest:
+    """Return the answer to a request for a new link. After a repeated request, `stored` may be an older link."""
+    if isinstance(stored, InvalidRequest):
+        return stored
+    if stored.is_deleted:
+        return Gone(Message("The link that was created with this Idempotency-Key has been deleted."), "Idempotency-Key")
+    if principal.has(Role.VIEWER):
+        return stored
+    # A creator must not see what others have changed since.
+    sent = {name: getattr(draft, name) for name in ("target", "enabled", *REUSE_FIELDS)}
+    return dataclasses.replace(stored, **sent, updated_at=stored.created_at)
 
 
 def _not_found() -> NotFound:

@@ -72,7 +72,7 @@ class RequestLimits:
 
     def count_new_links(self, scope: Scope, principal: Principal, number: int = 1) -> None:
         """Count links before they are created. Raises Forbidden, or TooManyRequests if there are too many."""
-        principal.require(Role.EDITOR)
+        principal.require(Role.CREATOR)
         if self._network(scope) is not None:
             self._new_links.check(principal.name, number)
             self._new_links.count(principal.name, number)

@@ -139,3 +139,12 @@ async def test_the_last_use_of_a_key_is_shown_before_it_is_revoked(
     keys.last_uses.add(key.id, clock.at)
     await keys.last_uses.save()
     assert "Last used: Nov 23, 2026" in text_of(await browser.post("/ui/keys", data={"revoke": str(key.id)}))
+
+
+async def test_a_key_that_only_creates_links_gets_no_examples_that_would_fail(browser: httpx.AsyncClient) -> None:
+    page = await browser.post("/ui/keys", data={"name": "Shop", "role": "creator"})
+    assert re.search(r"Shop …\w{4} · Creator", text_of(page))
+    assert "create a test link" in page.text
+    assert "-X PATCH" not in page.text and "/api/v1/analytics" not in page.text
+    assert "created key Shop with the role Creator" in text_of(await browser.get("/ui/activity"))
+    assert 'value="creator"' not in (await browser.get("/ui/people")).text

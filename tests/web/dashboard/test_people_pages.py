@@ -18,7 +18,7 @@ from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.database.schema import memberships
 from urlshortener.errors import StoreUnavailable
-from urlshortener.principal import ADMIN, Role, admin_of
+from urlshortener.principal import ADMIN, PERSON_ROLES, Role, admin_of
 from urlshortener.web import limits
 from urlshortener.web.public_url import PublicUrl
 
@@ -240,13 +240,13 @@ REQUESTS = [
 ]
 
 
-@pytest.mark.parametrize("role", Role)
+@pytest.mark.parametrize("role", PERSON_ROLES)
 async def test_each_role_may_open_exactly_its_pages(visitor: httpx.AsyncClient, people: People, role: Role) -> None:
     await sign_in(visitor, people, role)
     refused = [
         (method, path) for method, path, _ in REQUESTS if (await visitor.request(method, path)).status_code == 403
     ]
-    order = list(Role)
+    order = PERSON_ROLES
     assert refused == [(method, path) for method, path, lowest in REQUESTS if order.index(lowest) > order.index(role)]
 
 
@@ -265,7 +265,7 @@ async def test_the_pages_offer_only_what_the_role_allows(visitor: httpx.AsyncCli
     await visitor.post("/ui", data={"url": "https://example.com/", "code": "cat"})
     offers = ("Shorten a link", "Edit", "API keys", "People")
     pages = {}
-    for role in Role:
+    for role in PERSON_ROLES:
         await people.invite(ADMIN, ANA, role, replace_role=True)
         pages[role] = text_of(await visitor.get("/ui")), (await visitor.get("/ui/links/cat?tab=settings")).text
     assert {role: [offer for offer in offers if offer in page] for role, (page, _) in pages.items()} == {

@@ -18,6 +18,7 @@ from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.service import AnalyticsService, PeriodStats
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidParameter
+from urlshortener.principal import Role
 from urlshortener.web.api import openapi
 from urlshortener.web.api.analytics_schemas import (
     Breakdown,
@@ -86,8 +87,9 @@ _By = Annotated[Dimension, Query(description="What to break the clicks down by."
 def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> APIRouter:
     """Return the routes below /api/v1/analytics."""
 
-    async def check_link(request: Request) -> None:
-        """Reject a request for a link of another space."""
+    async def authorize(request: Request) -> None:
+        """Reject a key that may not read, and a request for a link of another space."""
+        request.state.principal.require(Role.VIEWER)
         if (code := request.path_params.get("code")) is not None:
             await analytics.check_link(request.state.principal.space, code)
 
@@ -96,7 +98,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         tags=["analytics"],
         route_class=AnalyticsRoute,
         generate_unique_id_function=openapi.operation_id,
-        dependencies=[Depends(check_link)],
+        dependencies=[Depends(authorize)],
     )
 
     @router.get("", responses=problems(401, 422, 503))

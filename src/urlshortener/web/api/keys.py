@@ -21,8 +21,11 @@ from urlshortener.web.api.schemas import Time
 PATH = "/api/v1/keys"
 
 _RoleName = Annotated[
-    Literal["viewer", "editor", "admin"],
-    Field(description="viewer: read. editor: also change links and tags. admin: also manage people and keys."),
+    Literal["viewer", "creator", "editor", "admin"],
+    Field(
+        description="viewer: only read. creator: only create links. editor: read, create and change links and tags."
+        " admin: also manage people and keys."
+    ),
 ]
 
 
@@ -81,18 +84,18 @@ def keys_router(keys: ApiKeys) -> APIRouter:
     """Return the routes below /api/v1/keys. All of them require the role admin."""
     router = api_router(PATH, "keys")
 
-    @router.get("", responses=problems(401, 403, 422, 503))
+    @router.get("", responses=problems(401, 422, 503))
     async def list_keys(request: Request) -> KeyList:
         """List the API keys."""
         return KeyList([Key.of(key) for key in await keys.list(request.state.principal)])
 
-    @router.post("", status_code=201, responses=problems(400, 401, 403, 413, 415, 422, 503))
+    @router.post("", status_code=201, responses=problems(400, 401, 413, 415, 422, 503))
     async def create_key(request: Request, body: KeyCreate) -> NewKey:
         """Create an API key."""
         key, secret = await keys.create(request.state.principal, body.name, Role(body.role), body.expires_at)
         return NewKey(secret, Key.of(key))
 
-    @router.patch("/{id}", responses=problems(400, 401, 403, 404, 413, 415, 422, 503))
+    @router.patch("/{id}", responses=problems(400, 401, 404, 413, 415, 422, 503))
     async def update_key(request: Request, id: UUID, body: KeyUpdate) -> Key:
         """Change the role of an API key. The change takes effect within a second."""
         key = await keys.change_role(request.state.principal, id, Role(body.role))
@@ -100,7 +103,7 @@ def keys_router(keys: ApiKeys) -> APIRouter:
             raise NotFound("There is no such API key.")
         return Key.of(key)
 
-    @router.delete("/{id}", status_code=204, response_class=Response, responses=problems(401, 403, 404, 422, 503))
+    @router.delete("/{id}", status_code=204, response_class=Response, responses=problems(401, 404, 422, 503))
     async def revoke_key(request: Request, id: UUID) -> None:
         """Revoke an API key. It stops working within a second."""
         if not await keys.revoke(request.state.principal, id):

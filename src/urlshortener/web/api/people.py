@@ -55,7 +55,7 @@ def people_router(people: People) -> APIRouter:
     """Return the routes below /api/v1/people. All of them require an admin of the first space."""
     router = api_router(PATH, "people")
 
-    @router.get("", responses=problems(401, 403, 404, 422, 503))
+    @router.get("", responses=problems(401, 404, 422, 503))
     async def list_people(request: Request) -> PersonList:
         """List the people."""
         return PersonList(list(await people.list(request.state.principal)))

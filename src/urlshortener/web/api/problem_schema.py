@@ -54,9 +54,13 @@ _DESCRIPTIONS = {
 
 
 def problems(*statuses: int) -> dict[int | str, dict[str, Any]]:
-    """Return the `responses` of a route that can fail with these statuses. 500 is always included."""
+    """Return the `responses` of a route that can fail with these statuses. 500 is always included.
+
+    401 implies 403, because no operation is allowed for every role.
+    """
+    implied = (403, 500) if 401 in statuses else (500,)
     responses: dict[int | str, dict[str, Any]] = {
-        status: {"description": _DESCRIPTIONS[status], "content": _CONTENT} for status in (*statuses, 500)
+        status: {"description": _DESCRIPTIONS[status], "content": _CONTENT} for status in sorted({*statuses, *implied})
     }
     for status in {429, 503} & responses.keys():
         wait = {"description": "Seconds to wait.", "schema": {"type": "string"}}

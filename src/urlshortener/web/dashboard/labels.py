@@ -13,7 +13,7 @@ from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
 from urlshortener.links.link import IF_NONE, MERGE, NEVER
 from urlshortener.links.url_parameters import raw_utm_parameters, replace_parameters
 from urlshortener.messages import Message
-from urlshortener.principal import Role
+from urlshortener.principal import PERSON_ROLES, Role
 from urlshortener.web.translation import country_name, translate
 
 _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8
@@ -26,15 +26,18 @@ _FILLERS = "\u115f\u1160\u3164\uffa0"  # Korean letters that are invisible
 _TAG_COLORS = 10  # see `data-color` in style.css and script.js
 
 ROLE_NAMES: Mapping[str, Message] = {
+    Role.CREATOR: Message("Creator"),
     Role.VIEWER: Message("Viewer"),
     Role.EDITOR: Message("Editor"),
     Role.ADMIN: Message("Admin"),
 }
-ROLE_DESCRIPTIONS = {
-    Role.EDITOR: Message("Editor: manage all links"),
+KEY_ROLE_DESCRIPTIONS = {
+    Role.CREATOR: Message("Creator: only create links"),
     Role.VIEWER: Message("Viewer: read only"),
+    Role.EDITOR: Message("Editor: manage all links"),
     Role.ADMIN: Message("Admin: also manage people and keys"),
 }
+PERSON_ROLE_DESCRIPTIONS = {role: KEY_ROLE_DESCRIPTIONS[role] for role in PERSON_ROLES}
 
 FORWARD_QUERY_LABELS = {
     IF_NONE: Message("Pass on if the target has none"),

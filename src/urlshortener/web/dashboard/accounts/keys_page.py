@@ -15,7 +15,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import KEYS
 from urlshortener.web.dashboard.forms import parse_id, read_form
-from urlshortener.web.dashboard.labels import ROLE_DESCRIPTIONS
+from urlshortener.web.dashboard.labels import KEY_ROLE_DESCRIPTIONS
 from urlshortener.web.dashboard.link_form import error_messages, read_end
 from urlshortener.web.dashboard.render import (
     ask_to_confirm,
@@ -53,7 +53,7 @@ class KeyPages:
             return await self._revoke(principal, form, reader_zone(request))
         replaces = form.get("replaces", "")
         try:
-            role = Role(form["role"]) if form.get("role") in ROLE_DESCRIPTIONS else Role.VIEWER
+            role = Role(form["role"]) if form.get("role") in KEY_ROLE_DESCRIPTIONS else Role.VIEWER
             end = read_end(form["end"], reader_zone(request)) if form.get("end") else None
             _, secret = await self._keys.create(principal, form.get("name", ""), role, end)
         except InvalidRequest as error:
@@ -101,11 +101,12 @@ class KeyPages:
             keys=keys,
             revoked_keys=revoked_keys,
             replaced=replaced,
-            roles=ROLE_DESCRIPTIONS,
+            roles=KEY_ROLE_DESCRIPTIONS,
             today=today,
             suggested_dates={days: today + timedelta(days=days) for days in _SUGGESTED_LIFETIME_DAYS},
             origin=origin,
             is_read_only=role is Role.VIEWER,
+            is_create_only=role is Role.CREATOR,
             example=_example(origin, key, role),
             general_example=_example(origin, "KEY", Role.EDITOR),
             change_example=_curl(f"{origin}/api/v1/urls/CODE", key, '{"url": "https://example.com/new"}', "PATCH"),

@@ -15,7 +15,7 @@ from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import HOME, PEOPLE
 from urlshortener.web.dashboard.accounts.sign_in import INVITATION
 from urlshortener.web.dashboard.forms import parse_id, read_form
-from urlshortener.web.dashboard.labels import ROLE_DESCRIPTIONS, ROLE_NAMES
+from urlshortener.web.dashboard.labels import PERSON_ROLE_DESCRIPTIONS, ROLE_NAMES
 from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.render import (
     ask_to_confirm,
@@ -48,13 +48,13 @@ class PeoplePages:
         """Show all people, and a form to invite one. The query parameter `role` preselects a role."""
         query = request.query_params
         removed = "" if may_be_forged(request) else query.get("removed", "")
-        form = {"role": query["role"]} if query.get("role") in ROLE_DESCRIPTIONS else {}
+        form = {"role": query["role"]} if query.get("role") in PERSON_ROLE_DESCRIPTIONS else {}
         return await self._page(request, principal, form, saved=query.get("saved", ""), removed=removed)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Invite or remove a person, or change their role. With the field `own`, open the invitation at once."""
         form = await read_form(request)
-        role = Role(form["role"]) if form.get("role") in ROLE_DESCRIPTIONS else None
+        role = Role(form["role"]) if form.get("role") in PERSON_ROLE_DESCRIPTIONS else None
         if "remove" in form:
             return await self._remove(principal, form)
         if "change" in form and role:
@@ -142,6 +142,6 @@ class PeoplePages:
             origin=self._public_url.of_page(request.scope),
             public_origin=self._public_url.of(request.scope),
             zone=reader_zone(request),
-            roles=ROLE_DESCRIPTIONS,
+            roles=PERSON_ROLE_DESCRIPTIONS,
             admits_groups=self._admits_groups,
         )
