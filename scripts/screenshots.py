@@ -87,6 +87,7 @@ PAGES = {
     "tag": "/ui/tags/webinar",
     "compare": "/ui/clicks/compare?code=pricing&code=webinar-newsletter&code=webinar-linkedin",
     **{name: f"/ui/{name}" for name in ("clicks", "tags", "qr-codes", "import", "live")},
+    "blocked-domains": "/ui/blocked-domains?domain=spam.example",
     **{name: f"/ui/{name}" for name in ("people", "keys", "activity", "branding", "health", "account")},
     "visitor-404": "/missing",
     "visitor-410": "/survey",
@@ -106,13 +107,17 @@ def start_with_examples(service: Process) -> None:
 
 
 def _create_examples(service: Process) -> None:
-    """Create links, a change and accounts. The service must be running."""
+    """Create links, a change, blocked domains and accounts. The service must be running."""
     with httpx.Client(base_url=f"{service.urls[0]}/api/v1", headers=WITH_KEY) as client:
         for link in EXAMPLES:
             fields = {"code": link.code, "url": f"https://acme.com/{link.path}", "title": link.title, "tags": link.tags}
             client.post("/urls", json=fields).raise_for_status()
         client.patch("/urls/survey", json={"enabled": False}).raise_for_status()
         client.patch("/urls/webinar-newsletter", json={"title": "Webinar invitation"}).raise_for_status()
+    with httpx.Client(base_url=f"{service.urls[0]}/ui", headers={"Origin": service.urls[0]}) as browser:
+        browser.post("/sign-in", data={"key": API_KEY})
+        for domain in ("phishing.example", "spam.example"):
+            assert browser.post("/blocked-domains", data={"domain": domain}).is_redirect
     for arguments in (("invite", "ana@acme.example"), ("invite", "ken@acme.example"), ("keys", "create", "newsletter")):
         service.ask(*arguments).check_returncode()
 

@@ -51,6 +51,7 @@ PAGES = (
     "/activity",
     "/activity?name=admin",
     "/activity/undo?name=admin&since=2020-01-01",
+    "/blocked-domains?domain=a-rather-long-name-of-a-spam-site-1.example",
     "/branding",
     "/health",
     "/account",
@@ -152,6 +153,13 @@ def save_largest_logo(page: Page, system: System) -> None:
     assert "saved" in saved.url
 
 
+def block_domains(page: Page, system: System) -> None:
+    url = pages_of(system)
+    for number in range(30):
+        domain = f"a-rather-long-name-of-a-spam-site-{number}.example"
+        assert page.request.post(f"{url}/ui/blocked-domains", form={"domain": domain}, headers={"Origin": url}).ok
+
+
 def bytes_of_first_visit(page: Page, url: str) -> int:
     """Open the page from another site, because it is then compressed least."""
     page.goto(f"data:text/html,<a href='{url}'>Open</a>")
@@ -183,6 +191,7 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         for dimension in ("source", "country", "city", "browser"):
             expect(page.locator(f".breakdowns a[href*={dimension}]")).to_have_count(20)
         save_largest_logo(page, system)
+        block_domains(page, system)
         imported = import_40_links(page, system)
         page.get_by_role("button", name="日本語").click()  # its texts need the most bytes
         expect(page.locator("html")).to_have_attribute("lang", "ja")

@@ -36,6 +36,7 @@ from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.analytics.tag_sums import TagSums
+from urlshortener.blocklist.store import BlockedDomainStore
 from urlshortener.branding.brand import Brand
 from urlshortener.branding.store import BrandStore
 from urlshortener.database import sqlite
@@ -45,6 +46,7 @@ from urlshortener.events.event import PlainAccess
 from urlshortener.events.spool.spool import Spool
 from urlshortener.events.visitor import Visitors
 from urlshortener.findings import Finding
+from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.resolver import LinkResolver
 from urlshortener.links.service import LinkService
 from urlshortener.links.sql_repository import SqlLinkRepository
@@ -153,6 +155,7 @@ class Links:
 
     service: LinkService
     resolver: LinkResolver
+    blocked_domains: BlockedDomains = field(default_factory=BlockedDomains)
 
 
 def fake_links(resolver: Any, service: Any = None) -> Links:
@@ -164,10 +167,11 @@ async def open_links(migrated: Path, folder: Path, clock: Clock) -> AsyncIterato
     shutil.copy(migrated, folder / "links.db")
     store = SqlLinkRepository(sqlite.SqliteDatabase(folder / "links.db"), now=clock)
     resolver = LinkResolver(store, cache_max_bytes=1 << 20, warm_links=0, stale_max=timedelta(hours=1))
-    service = LinkService(store, resolver, now=clock)
+    blocked_domains = BlockedDomains()
+    service = LinkService(store, resolver, now=clock, blocked_domains=blocked_domains)
     await resolver.start()
     try:
-        yield Links(service, resolver)
+        yield Links(service, resolver, blocked_domains)
     finally:
         await service.stop()
         await resolver.stop()
@@ -384,6 +388,7 @@ async def visitor(
         api_keys=ApiKeys(sessions._database, clock),
         account_history=AccountHistory(sessions._database),
         brands=brands,
+        blocked_domains=BlockedDomainStore(sessions._database, links.blocked_domains, clock),
         auth=ApiKeyAuth(API_KEY),
         public_url=origin,
         health=HealthPage(examine, analytics.explainer.read_waiting, TrustedProxies(PROXIES), origin, {}),

@@ -1,4 +1,4 @@
-"""The history of people, API keys and the brand: who changed them, and when."""
+"""The history of people, API keys, the brand and blocked domains: who changed them, and when."""
 
 import dataclasses
 from collections.abc import Sequence
@@ -20,7 +20,7 @@ _COLUMNS = account_changes.c
 
 
 class Action(StrEnum):
-    """What happened to an account, or to the brand."""
+    """What happened to an account, the brand or a domain."""
 
     KEY_CREATED = "key_created"
     KEY_REVOKED = "key_revoked"
@@ -32,16 +32,18 @@ class Action(StrEnum):
     REMOVED = "removed"
     BRAND_CHANGED = "brand_changed"
     BRAND_REMOVED = "brand_removed"  # the brand from the settings applies again
+    DOMAIN_BLOCKED = "domain_blocked"
+    DOMAIN_UNBLOCKED = "domain_unblocked"
 
 
 @dataclass(frozen=True, slots=True)
 class AccountChange:
-    """A change to a person, an API key or the brand."""
+    """A change to a person, an API key, the brand or a blocked domain."""
 
     changed_at: datetime
     changed_by: str  # the name of a principal
     action: str  # a value of Action; a later version may store others
-    account: str  # the name that the person or key has as a principal; empty for the brand
+    account: str  # the domain, or the name that the person or key has as a principal; empty for the brand
     role: str | None = None  # the new role; None if the action sets no role
     space: str = FIRST_SPACE
     id: str = field(default_factory=lambda: uuid4().hex)

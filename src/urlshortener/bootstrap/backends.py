@@ -21,6 +21,7 @@ from urlshortener.events.dead_letters import DeadLetters, SpoolDeadLetters
 from urlshortener.events.event_source import EventSource
 from urlshortener.events.spool.spool import Spool
 from urlshortener.links import codes
+from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.repository import LinkRepository
 from urlshortener.settings import BackendUrl, Settings
 
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     from urlshortener.analytics.redis import connection as redis_connection
     from urlshortener.analytics.redis.diagnostics import RedisHost, SentinelHost
     from urlshortener.analytics.tag_sums import TagSums
+    from urlshortener.blocklist.store import BlockedDomainStore
     from urlshortener.branding.store import BrandStore
     from urlshortener.database.base import Database
     from urlshortener.database.postgresql_connect import Servers
@@ -140,6 +142,13 @@ def open_brands(settings: Settings, database: "Database") -> "BrandStore":
     from urlshortener.branding.store import BrandStore  # noqa: PLC0415
 
     return BrandStore(database, Brand(settings.brand_name, settings.brand_logo, settings.brand_color))
+
+
+def open_blocked_domains(settings: Settings, database: "Database") -> "BlockedDomainStore":
+    """Return the store for blocked domains in this database. The settings may name a file with further domains."""
+    from urlshortener.blocklist.store import BlockedDomainStore  # noqa: PLC0415
+
+    return BlockedDomainStore(database, BlockedDomains(settings.blocked_domains))
 
 
 def open_delayed_clicks(database: "Database") -> "DelayedClicks":

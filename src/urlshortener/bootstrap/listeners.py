@@ -111,6 +111,7 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
         api_keys=stores.api_keys,
         account_history=stores.account_history,
         brands=stores.brands,
+        blocked_domains=stores.blocked_domains,
         auth=auth,
         public_url=public_url,
         health=HealthPage(

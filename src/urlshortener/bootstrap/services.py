@@ -28,6 +28,7 @@ from urlshortener.analytics.repository import AnalyticsRepository
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.analytics.tag_sums import TagSums
 from urlshortener.backoff import Backoff
+from urlshortener.blocklist.store import BlockedDomainStore
 from urlshortener.bootstrap import backends
 from urlshortener.bootstrap.move import warn_about_unused_links
 from urlshortener.branding.store import BrandStore
@@ -36,7 +37,6 @@ from urlshortener.errors import Unavailable
 from urlshortener.events.event_source import EventSource
 from urlshortener.events.spool.spool import Spool
 from urlshortener.links import codes, idempotency_keys
-from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.resolver import LinkResolver
 from urlshortener.links.service import LinkService
@@ -63,6 +63,7 @@ class Stores:
     api_keys: ApiKeys
     account_history: AccountHistory
     brands: BrandStore
+    blocked_domains: BlockedDomainStore
     spool: Spool | None  # None if the process serves no redirects
     analytics: AnalyticsRepository | None  # None if the process counts no accesses
     day_archive: DayArchive
@@ -82,6 +83,7 @@ def open_stores(command: str, settings: Settings) -> Stores:
         api_keys=backends.open_api_keys(database),
         account_history=backends.open_account_history(database),
         brands=backends.open_brands(settings, database),
+        blocked_domains=backends.open_blocked_domains(settings, database),
         spool=None if command == "analytics" else backends.open_spool(settings),
         analytics=None if command == "shortener" else backends.open_analytics(settings),
         day_archive=backends.open_day_archive(database),
@@ -107,16 +109,16 @@ class Services:
             "revoked keys": stores.api_keys.forget_revoked_regularly,
             "sessions": stores.sessions.last_uses.save_regularly,
             "brand": stores.brands.reload_regularly,
+            "blocked domains": stores.blocked_domains.reload_regularly,
+            "file of blocked domains": stores.blocked_domains.current.reload_regularly,
         }
         self.resolver = _resolver(stores, settings)
-        blocked_domains = BlockedDomains(settings.blocked_domains)
-        self._background["blocked domains"] = blocked_domains.reload_regularly
         self.links = LinkService(
             stores.links,
             self.resolver,
             random_code=partial(codes.random_code, settings.code_length),
             allowed_schemes=settings.allowed_schemes,
-            blocked_domains=blocked_domains,
+            blocked_domains=stores.blocked_domains.current,
         )
         self.analytics: AnalyticsService | None = None
         self.explainer: CountExplainer | None = None

@@ -240,6 +240,16 @@ brands = Table(
     PrimaryKeyConstraint("space", name="brands_pkey"),
 )
 
+# The domains that admins have blocked on the pages. They apply to all spaces.
+blocked_domains = Table(
+    "blocked_domains",
+    metadata,
+    Column("domain", Bytewise, nullable=False),
+    Column("blocked_at", UtcTime(), nullable=False),
+    Column("blocked_by", Text(), nullable=False),  # the name of a principal
+    PrimaryKeyConstraint("domain", name="blocked_domains_pkey"),
+)
+
 # The history of links. A change of a link increments its version, so the version identifies the change.
 link_changes = Table(
     "link_changes",
@@ -316,7 +326,7 @@ account_changes = Table(
     Column("id", Bytewise, nullable=False),  # random
     Column("changed_by", Text(), nullable=False),  # the name of a principal
     Column("action", Text(), nullable=False),
-    Column("account", Text(), nullable=False),  # the name of a principal; empty for the brand
+    Column("account", Text(), nullable=False),  # a domain or the name of a principal; empty for the brand
     Column("role", Text(), nullable=True),
     PrimaryKeyConstraint("space", "changed_at", "id", name="account_changes_pkey"),
     Index("account_changes_by_name", "changed_by", "changed_at", "id"),

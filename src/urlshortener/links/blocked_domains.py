@@ -1,4 +1,4 @@
-"""Rejects links to domains that the operator has blocked."""
+"""Rejects links to domains that the operator or an admin has blocked."""
 
 import asyncio
 import contextlib
@@ -12,40 +12,44 @@ from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
 from urlshortener.telemetry import LOG
 
-_RELOAD_SECONDS = 10.0
+RELOAD_SECONDS = 10
+
 _ADDRESS = re.compile(r"[0-9.]+|[0-9a-f]*:[0-9a-f:]*")
 
 
 class BlockedDomains:
-    """The domains in a file, with one domain in a line. Their subdomains are blocked too.
+    """The domains in a file, and those that admins have blocked. Their subdomains are blocked too.
 
-    Common blocklists can be used: `#` begins a comment, and there may be an IP address before the domain, as in
-    /etc/hosts. Other lines are ignored.
+    The file has one domain in a line. Common blocklists can be used: `#` begins a comment, and there may be an IP
+    address before the domain, as in /etc/hosts. Other lines are ignored.
     """
 
     def __init__(self, path: Path | None = None) -> None:
-        """Read the file, like `reload`. Without a path, no domain is blocked."""
+        """Read the file, like `reload`. The path is optional."""
         self._path = path
         self._state: tuple[int, int, int] | str | None = None  # the version of the file, or why it cannot be read
-        self._domains: frozenset[str] = frozenset()
+        self.in_file: frozenset[str] = frozenset()
+        self.in_database: frozenset[str] = frozenset()  # BlockedDomainStore keeps this up to date
         self.reload()
 
     def check(self, url: str) -> str:
         """Return the URL, which must be normalised. Raises InvalidUrl if its domain is blocked."""
-        if self._domains:
-            parent = domain = domain_of(url)
-            while parent:
-                if parent in self._domains:
-                    raise InvalidUrl(
-                        Message("Links to %(domain)s are not allowed, because the domain is blocked.", domain=domain)
-                    )
-                parent = parent.partition(".")[2]
+        if (self.in_file or self.in_database) and self.find(domain := domain_of(url)):
+            raise InvalidUrl(
+                Message("Links to %(domain)s are not allowed, because the domain is blocked.", domain=domain)
+            )
         return url
+
+    def find(self, domain: str) -> str:
+        """Return the entry that blocks a normalised domain: the domain itself, a parent domain, or an empty string."""
+        while domain and domain not in self.in_file and domain not in self.in_database:
+            domain = domain.partition(".")[2]
+        return domain
 
     async def reload_regularly(self) -> None:
         """Read the file again when it changes, until cancelled."""
         while True:
-            await asyncio.sleep(_RELOAD_SECONDS)
+            await asyncio.sleep(RELOAD_SECONDS)
             await asyncio.to_thread(self.reload)
 
     def reload(self) -> None:
@@ -57,9 +61,9 @@ class BlockedDomains:
                 status = os.fstat(file.fileno())
                 version = status.st_mtime_ns, status.st_size, status.st_ino
                 if version != self._state:
-                    self._domains = _read_domains(file)
+                    self.in_file = _read_domains(file)
                     self._state = version
-                    LOG.info("blocked_domains_read", extra={"domains": len(self._domains)})
+                    LOG.info("blocked_domains_read", extra={"domains": len(self.in_file)})
         except OSError as error:
             if error.strerror != self._state:
                 LOG.warning("blocked_domains_unreadable", extra={"path": str(self._path), "reason": error.strerror})

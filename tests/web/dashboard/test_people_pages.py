@@ -228,6 +228,8 @@ REQUESTS = [
     ("POST", "/ui/change", Role.EDITOR),
     ("GET", "/ui/import", Role.EDITOR),
     ("POST", "/ui/import", Role.EDITOR),
+    ("GET", "/ui/blocked-domains", Role.ADMIN),
+    ("POST", "/ui/blocked-domains", Role.ADMIN),
     ("GET", "/ui/keys", Role.ADMIN),
     ("POST", "/ui/keys", Role.ADMIN),
     ("GET", "/ui/people", Role.ADMIN),

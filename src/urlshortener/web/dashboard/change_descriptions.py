@@ -54,6 +54,8 @@ _ACCOUNT_ACTIONS: Mapping[str, Message] = {
     Action.REMOVED: Message("removed %(account)s"),
     Action.BRAND_CHANGED: Message("changed the branding"),
     Action.BRAND_REMOVED: Message("reset the branding"),
+    Action.DOMAIN_BLOCKED: Message("blocked the domain %(account)s"),
+    Action.DOMAIN_UNBLOCKED: Message("unblocked the domain %(account)s"),
 }
 
 
@@ -91,7 +93,7 @@ def describe(
 
 
 def describe_account_change(change: AccountChange, account: Markup) -> Markup:
-    """Return what somebody did to a person, a key or the brand as HTML, for example `revoked key Newsletter`."""
+    """Return what somebody did to an account, the brand or a domain as HTML, for example `revoked key Newsletter`."""
     if change.action not in _ACCOUNT_ACTIONS:
         return Markup("{} {}").format(change.action, account)
     role = ROLE_NAMES[change.role] if change.role else ""

@@ -15,6 +15,7 @@ from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.service import AnalyticsService
+from urlshortener.blocklist.store import BlockedDomainStore
 from urlshortener.branding.store import BrandStore
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Role
@@ -24,6 +25,7 @@ from urlshortener.web.dashboard import (
     ACCOUNT,
     ACTIVITY,
     ALL_CLICKS,
+    BLOCKED_DOMAINS,
     BRANDING,
     COMPARE,
     DOWNLOAD,
@@ -45,6 +47,7 @@ from urlshortener.web.dashboard.accounts.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.accounts.sign_in import SignIn
 from urlshortener.web.dashboard.activity.page import ActivityPage
 from urlshortener.web.dashboard.activity.undo_page import SKIP, UndoPage
+from urlshortener.web.dashboard.blocked_domains_page import BlockedDomainsPage
 from urlshortener.web.dashboard.branding_page import BrandingPage
 from urlshortener.web.dashboard.clicks.comparison_page import ComparisonPage
 from urlshortener.web.dashboard.clicks.group_pages import GroupPages
@@ -73,6 +76,7 @@ def dashboard_routes(
     api_keys: ApiKeys,
     account_history: AccountHistory,
     brands: BrandStore,
+    blocked_domains: BlockedDomainStore,
     auth: ApiKeyAuth,
     public_url: PublicUrl,
     health: HealthPage,
@@ -95,6 +99,7 @@ def dashboard_routes(
     activity = ActivityPage(links, credentials, account_history, public_url, now)
     undo = UndoPage(links, credentials, public_url, now)
     branding = BrandingPage(brands)
+    blocked = BlockedDomainsPage(blocked_domains, links, public_url)
     routes = [
         language_route(sign_in),
         *sign_in.routes(),
@@ -123,6 +128,8 @@ def dashboard_routes(
         sign_in.protect(BRANDING, branding.show, role=Role.ADMIN),
         sign_in.protect(BRANDING, branding.submit, "POST", Role.ADMIN),
         sign_in.protect(f"{BRANDING}/default", branding.restore_default, "POST", Role.ADMIN),
+        sign_in.protect(BLOCKED_DOMAINS, blocked.show, role=Role.ADMIN),
+        sign_in.protect(BLOCKED_DOMAINS, blocked.submit, "POST", Role.ADMIN),
         sign_in.protect(HEALTH, health.show, role=Role.ADMIN),
         sign_in.protect(ACCOUNT, account.show),
         sign_in.protect(ACCOUNT, account.submit, "POST"),

@@ -32,7 +32,7 @@ _ACTIONS = {
 
 @dataclass(frozen=True, slots=True)
 class AccountEntry:
-    """A change to a person, an API key or the brand. It always has a row of its own."""
+    """A change to a person, an API key, the brand or a blocked domain. It always has a row of its own."""
 
     change: AccountChange
 

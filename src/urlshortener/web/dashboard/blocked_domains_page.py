@@ -1,0 +1,117 @@
+"""The page on which admins block domains, so that no new link can lead to them."""
+
+from contextlib import suppress
+from urllib.parse import urlencode
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from urlshortener.blocklist.store import BlockedDomainStore
+from urlshortener.errors import InvalidRequest, InvalidUrl, Unavailable
+from urlshortener.links.blocked_domains import RELOAD_SECONDS
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.selection import DISABLED, LinkFilter
+from urlshortener.links.service import LinkService
+from urlshortener.links.target_url import domain_of, normalise_domain, normalise_url
+from urlshortener.messages import Message
+from urlshortener.principal import Principal
+from urlshortener.web.dashboard import BLOCKED_DOMAINS
+from urlshortener.web.dashboard.forms import read_form
+from urlshortener.web.dashboard.link_form import error_message
+from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
+from urlshortener.web.public_url import PublicUrl
+
+_DOMAINS_ON_A_PAGE = 25
+_MAX_COUNTED_LINKS = 1_000
+
+
+class BlockedDomainsPage:
+    """Lists the blocked domains, with a form to block another one."""
+
+    def __init__(self, store: BlockedDomainStore, links: LinkService, public_url: PublicUrl) -> None:
+        self._store = store
+        self._links = links
+        self._public_url = public_url
+
+    async def show(self, request: Request, principal: Principal) -> Response:
+        """Show the page. With the parameter `domain`, also say whether it is blocked, and how many links lead to it."""
+        domain = ""
+        with suppress(InvalidUrl):
+            domain = _domain_in(request.query_params.get("domain", ""))
+        return await self._page(request, principal, domain=domain)
+
+    async def submit(self, request: Request, principal: Principal) -> Response:
+        """Block or unblock a domain."""
+        form = await read_form(request)
+        if "unblock" in form:
+            domain = _domain_in(form["unblock"])
+            await self._store.unblock(principal, domain)
+        else:
+            typed = form.get("domain", "")
+            try:
+                domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
+                await self._store.block(principal, domain)
+            except InvalidRequest as error:
+                return await self._page(request, principal, typed=typed, error=error)
+        return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
+
+    async def _page(
+        self,
+        request: Request,
+        principal: Principal,
+        *,
+        domain: str = "",
+        typed: str = "",
+        error: InvalidRequest | None = None,
+    ) -> Response:
+        await self._store.reload()  # another replica may have made a change
+        start, entry = page_start(request, "start"), self._store.current.find(domain)
+        listed = await self._store.list(principal, _DOMAINS_ON_A_PAGE + 1, start)
+        link_count = await self._count_links(principal, LinkFilter(domain=domain)) if entry else None
+        return await render(
+            "blocked_domains.html",
+            domain=domain,
+            entry=entry,
+            is_in_file=entry in self._store.current.in_file,
+            link_count=link_count,
+            disabled_count=link_count and await self._count_links(principal, LinkFilter(domain=domain, state=DISABLED)),
+            typed=typed if entry or not domain else domain,
+            errors={"domain": error_message(error)} if error else {},
+            listed=listed[:_DOMAINS_ON_A_PAGE],
+            start=start,
+            next_start=start + _DOMAINS_ON_A_PAGE if len(listed) > _DOMAINS_ON_A_PAGE else None,
+            domains_in_file=len(self._store.current.in_file),
+            reload_seconds=RELOAD_SECONDS,
+            zone=reader_zone(request),
+        )
+
+    async def _count_links(self, principal: Principal, selection: LinkFilter) -> int | None:
+        """Return None if there are too many links, or if they cannot be counted at the moment."""
+        with suppress(Unavailable):
+            count = await self._links.count(principal, selection, _MAX_COUNTED_LINKS + 1)
+            return count if count <= _MAX_COUNTED_LINKS else None
+        return None
+
+
+def _domain_to_block(text: str, own_hosts: OwnHosts) -> str:
+    """Like `_domain_in`, but without `www.`, so that the whole site is blocked. A short link is rejected."""
+    domain = _domain_in(text)
+    try:
+        own_hosts.check(normalise_url(_as_url(text)))
+    except InvalidUrl:
+        raise InvalidUrl(
+            Message("This is the address of this service. Enter the target of the link instead.")
+        ) from None
+    return domain.removeprefix("www.") if domain.count(".") > 1 else domain
+
+
+def _domain_in(text: str) -> str:
+    """Return the normalised domain of a URL, which may lack its scheme. Raises InvalidUrl."""
+    try:
+        return normalise_domain(domain_of(normalise_url(_as_url(text))))
+    except InvalidUrl:
+        raise InvalidUrl(Message("This is not a domain. Enter a domain such as example.com.")) from None
+
+
+def _as_url(text: str) -> str:
+    return text if "://" in text else "https://" + text.removeprefix("*").removeprefix(".")

@@ -1,0 +1,37 @@
+"""The page "Blocked domains" in a real browser."""
+
+import httpx
+from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
+from playwright.sync_api import Browser, expect
+
+from tests.end_to_end.browser import new_page, open_menu, sign_in
+from tests.end_to_end.client import create_link
+from tests.end_to_end.systems import WITH_KEY, System
+from tests.local_servers.waiting import wait_until
+from urlshortener.links.blocked_domains import RELOAD_SECONDS
+
+TARGET = "https://login.phishing.example/"
+
+
+def is_rejected(system: System) -> bool:
+    response = httpx.post(f"{system.shortener}/api/v1/urls", json={"url": TARGET}, headers=WITH_KEY, timeout=10)
+    return response.status_code == 422
+
+
+def test_an_admin_blocks_a_domain_and_disables_its_links(chromium: Browser, system: System) -> None:
+    code = create_link(system, TARGET)
+    with new_page(chromium, viewport={"width": 360, "height": 740}) as page:
+        sign_in(page, system)
+        open_menu(page, "Menu").get_by_role("link", name="Blocked domains").click()
+        page.get_by_label("Domain or URL").fill("https://www.phishing.example/offer")
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("phishing.example is blocked.")).to_be_visible()
+        found = Axe().run(page)
+        assert found.violations_count == 0, found.generate_report()
+        wait_until(lambda: is_rejected(system), "shortener-service knows the domain", 3 * RELOAD_SECONDS, 0.5)
+
+        page.get_by_role("button", name="Disable the existing links").click()
+        expect(page.get_by_text("This changes the links on every page")).to_be_visible()
+        page.get_by_role("button", name="Disable").click()
+        expect(page.get_by_text("Disabled").first).to_be_visible()
+    wait_until(lambda: httpx.head(f"{system.shortener}/{code}").status_code == 410, "the link is disabled", 10)

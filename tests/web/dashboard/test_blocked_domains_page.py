@@ -1,0 +1,106 @@
+"""The page "Blocked domains", requested like from a browser without JavaScript."""
+
+import re
+
+import httpx
+import pytest
+
+from tests.web.conftest import Clock, Links
+from tests.web.dashboard.pages import change, follow, found, hidden_fields, shorten, text_of
+
+PAGE = "/ui/blocked-domains"
+
+
+async def submit(browser: httpx.AsyncClient, **fields: str) -> httpx.Response:
+    return await browser.post(PAGE, data=fields, follow_redirects=True)
+
+
+def listed(page: httpx.Response) -> list[str]:
+    return re.findall('name="unblock" value="([^"]+)"', page.text)
+
+
+async def test_new_links_are_rejected_until_the_domain_is_unblocked(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    new = {"url": "https://shop.evil.example/"}
+    page = await submit(browser, domain="evil.example")
+    assert "evil.example is blocked. No existing link leads there." in text_of(page)
+    assert "blocked Nov 23, 2026 by admin" in text_of(page)
+    assert "the domain is blocked" in text_of(await shorten(browser, new["url"]))
+    assert (await shortener.post("/api/v1/urls", json=new)).status_code == 422
+
+    page = await submit(browser, unblock="evil.example")
+    assert "evil.example is not blocked." in text_of(page) and listed(page) == []
+    assert (await shortener.post("/api/v1/urls", json=new)).status_code == 201
+    activity = await browser.get("/ui/activity")
+    assert "admin blocked the domain evil.example" in text_of(activity)
+    assert "admin unblocked the domain evil.example" in text_of(activity)
+    assert follow(activity, "evil.example") == f"{PAGE}?domain=evil.example"
+
+
+async def test_the_list_leads_to_blocking_a_domain_and_then_to_disabling_its_links(browser: httpx.AsyncClient) -> None:
+    for code, host in {"bad": "evil.example", "worse": "shop.evil.example", "good": "example.com"}.items():
+        await shorten(browser, f"https://{host}/", code=code)
+    form = await browser.get(follow(await browser.get("/ui?domain=evil.example"), "Block this domain…"))
+    assert 'value="evil.example"' in form.text
+    page = await submit(browser, domain="evil.example")
+    assert follow(page, "Show 2 links") == "/ui?domain=evil.example"
+    assert await found(browser, state="disabled") == []
+
+    [path] = re.findall('action="(/ui/change[^"]+)"', page.text)
+    confirmation = await change(browser, path, action="disable", **hidden_fields(page))
+    await change(browser, path, **hidden_fields(confirmation))
+    assert {*await found(browser, state="disabled")} == {"bad", "worse"}
+    result = text_of(await browser.get(page.url))
+    assert "All links that lead there are disabled." in result and "Disable the existing" not in result
+
+
+@pytest.mark.parametrize(
+    ("typed", "domain"),
+    [
+        (" Evil.Example. ", "evil.example"),
+        ("*.evil.example", "evil.example"),
+        ("http://www.evil.example:8080/login?next=https://good.example/", "evil.example"),
+        ("shop.evil.example/cart", "shop.evil.example"),
+        ("www.example", "www.example"),
+        ("bücher.example", "xn--bcher-kva.example"),
+        ("203.0.113.9", "203.0.113.9"),
+    ],
+)
+async def test_a_domain_can_be_entered_as_a_url(browser: httpx.AsyncClient, typed: str, domain: str) -> None:
+    assert listed(await submit(browser, domain=typed)) == [domain]
+
+
+@pytest.mark.parametrize(
+    ("typed", "error"),
+    [
+        ("com", "This is not a domain."),
+        ("a.example b.example", "This is not a domain."),
+        ("ana@evil.example", "This is not a domain."),
+        ("a." * 200 + "example", "This is not a domain."),
+        ("http://s.example/cat", "Enter the target of the link instead."),
+    ],
+)
+async def test_invalid_input_is_kept_in_the_form(browser: httpx.AsyncClient, typed: str, error: str) -> None:
+    page = await submit(browser, domain=typed)
+    assert error in text_of(page) and f'value="{typed}"' in page.text
+    assert listed(page) == []
+
+
+async def test_the_page_says_why_an_unblocked_domain_is_still_blocked(browser: httpx.AsyncClient, links: Links) -> None:
+    links.blocked_domains.in_file = frozenset({"listed.example"})
+    for domain in ("evil.example", "shop.evil.example", "listed.example"):
+        await submit(browser, domain=domain)
+    assert "because it is a subdomain of evil.example" in text_of(await submit(browser, unblock="shop.evil.example"))
+    assert "It is listed in the file BLOCKED_DOMAINS" in text_of(await submit(browser, unblock="listed.example"))
+
+
+async def test_a_long_list_has_several_pages(browser: httpx.AsyncClient, clock: Clock) -> None:
+    domains = [f"spam{number}.example" for number in range(30)]
+    for domain in reversed(domains):
+        clock.advance(seconds=1)
+        await browser.post(PAGE, data={"domain": domain})
+    first = await browser.get(PAGE)
+    second = await browser.get(follow(first, "More domains"))
+    assert listed(first) + listed(second) == domains
+    assert "More domains" not in second.text
