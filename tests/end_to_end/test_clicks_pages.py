@@ -1,6 +1,7 @@
 """The clicks of links, tags and all links, and the page "Health", in a real browser."""
 
 import time
+from zipfile import ZipFile
 
 import httpx
 import pytest
@@ -467,6 +468,7 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
         f"/ui/clicks/compare?code={code}&period=today",
         f"/ui/clicks/compare?code={long_code}&q=document",
         "/ui/tags?period=7d",
+        "/ui/blocked-domains?domain=example.com",
         "/ui/branding",
         "/ui/health",
     )
@@ -479,6 +481,20 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
                 found = Axe().run(page)
                 assert found.violations_count == 0, found.generate_report()
                 assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{page.url} is too wide"
+
+
+def test_all_links_and_clicks_are_downloaded_as_one_file(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    click(system, code)
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        open_clicks(page, system, f"/ui/links/{code}", 1)
+        page.get_by_role("link", name="Import/export").click()
+        with page.expect_download() as download:
+            page.get_by_role("link", name="Download ZIP").click()
+        with ZipFile(download.value.path()) as archive:
+            rows = archive.read("breakdowns.csv").decode().splitlines()
+    assert any(row.startswith(code) and row.endswith(",browser,Chrome,1") for row in rows)
 
 
 def test_admins_see_that_everything_works(chromium: Browser, system: System) -> None:

@@ -73,7 +73,7 @@ async def test_a_thousand_rows_are_accepted(shortener: httpx.AsyncClient) -> Non
 async def test_an_export_contains_all_links_that_match(
     shortener: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(csv_export, "_LINKS_PER_PAGE", 3)
+    monkeypatch.setattr(csv_export, "LINKS_PER_PAGE", 3)
     items = [{"url": f"{URL}{number}", "code": f"cat{number}", "tags": ["a"]} for number in range(8)]
     await create_in_bulk(shortener, *items, {"url": URL, "code": "dog"})
     answer = await shortener.get("/api/v1/urls.csv", params={"tag": "a"})
@@ -153,7 +153,7 @@ async def test_an_export_waits_for_the_database_and_is_never_cut_off_unnoticed(
     failures: int,
     is_complete: bool,
 ) -> None:
-    monkeypatch.setattr(csv_export, "_LINKS_PER_PAGE", 3)
+    monkeypatch.setattr(csv_export, "LINKS_PER_PAGE", 3)
     monkeypatch.setattr(csv_export, "_FIRST_DELAY_SECONDS", 0.001)
     monkeypatch.setattr(csv_export, "_MAX_DELAY_SECONDS", 0.001)
     app = make_shortener(links, spool, clock, readiness)

@@ -2,17 +2,18 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 
 from urlshortener.analytics.access_record import date_of
 from urlshortener.analytics.calendar import Period
-from urlshortener.analytics.day_record import BOTS, CLICKS, LINK, DayRecord, add_numbers, clicks_by_people, sum_records
+from urlshortener.analytics.day_record import BOTS, CLICKS, DayRecord, add_numbers, clicks_by_people, sum_records
 from urlshortener.analytics.dimensions import DIMENSIONS
 from urlshortener.analytics.user_agents import OTHER
 
 _KEYS_PER_STEP = 10_000  # adding up this many numbers blocks other tasks for a few milliseconds
+_DIMENSIONS_BY_PREFIX = {str(position): dimension for position, dimension in enumerate(DIMENSIONS)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,19 +35,25 @@ class Breakdown:
 async def break_down(records: Sequence[tuple[int, DayRecord]], period: Period) -> Breakdown:
     """Return the breakdown of the (day, record) pairs of a period."""
     total = await sum_in_steps(records)
-    by_dimension: list[Counter[str]] = [Counter() for _ in DIMENSIONS]
-    for key, clicks in total.items():
-        if key[0] < LINK and int(key[0]) < len(DIMENSIONS):  # a newer version may have stored more dimensions
-            by_dimension[int(key[0])][key[1:]] += clicks
-    other = {dimension: clicks.pop(OTHER, 0) for dimension, clicks in zip(DIMENSIONS, by_dimension, strict=True)}
+    by_dimension = {dimension: Counter[str]() for dimension in DIMENSIONS}
+    for dimension, value, clicks in values_in(total):
+        by_dimension[dimension][value] += clicks
+    other = {dimension: clicks.pop(OTHER, 0) for dimension, clicks in by_dimension.items()}
     return Breakdown(
         period,
-        {dimension: dict(clicks.most_common()) for dimension, clicks in zip(DIMENSIONS, by_dimension, strict=True)},
+        {dimension: dict(clicks.most_common()) for dimension, clicks in by_dimension.items()},
         other,
         total[CLICKS] - total[BOTS],
         total[BOTS],
         _incomplete_days(records),
     )
+
+
+def values_in(record: DayRecord) -> Iterator[tuple[str, str, int]]:
+    """Yield the dimension, the value and the clicks of each value in a record, such as `("country", "DE", 3)`."""
+    for key, clicks in record.items():
+        if len(key) > 1 and key[0] in _DIMENSIONS_BY_PREFIX:  # a newer version may have stored more dimensions
+            yield _DIMENSIONS_BY_PREFIX[key[0]], key[1:], clicks
 
 
 def value_key(dimension: str, value: str) -> str:

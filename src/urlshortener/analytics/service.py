@@ -20,6 +20,7 @@ from urlshortener.analytics.day_record import (
     TOP_LINKS,
     VISITORS,
     DayClicks,
+    DayRecord,
     clicks_by_people,
     in_space,
 )
@@ -272,6 +273,14 @@ class AnalyticsService:
             for day, record in records:
                 clicks[code][day] += record.get(key, 0) if key else clicks_by_people(record)
         return clicks
+
+    async def all_records(self, codes: Sequence[str]) -> Mapping[str, Sequence[tuple[int, DayRecord]]]:
+        """Return all stored (day, record) pairs of a few links by code, in any order.
+
+        A merged month is listed as its first day. Clicks that were counted by versions without day records are not
+        included.
+        """
+        return await self._reader.records_without_legacy_clicks(codes, self.calendar.period(self.calendar.first_day))
 
     async def _top_codes(self, period: Period) -> Sequence[str]:
         """Return the most clicked codes. A large ranking is cached, because open pages request it every few seconds."""

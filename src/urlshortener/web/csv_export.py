@@ -2,6 +2,8 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from functools import partial
+from typing import TypeVar
 
 from starlette.responses import Response, StreamingResponse
 from starlette.types import Send
@@ -15,23 +17,24 @@ from urlshortener.principal import Principal
 from urlshortener.telemetry import LOG
 from urlshortener.transfer.spreadsheet import EXPORTED_COLUMNS, format_rows, link_cells
 
-_LINKS_PER_PAGE = 500
-_BYTE_ORDER_MARK = "\ufeff"  # without it, Excel does not read the file as UTF-8
+LINKS_PER_PAGE = 500
+BYTE_ORDER_MARK = "\ufeff"  # without it, Excel does not read the file as UTF-8
 _HEADERS = {"Content-Disposition": 'attachment; filename="links.csv"'}
 _MAX_ATTEMPTS = 5
 _FIRST_DELAY_SECONDS = 0.5
 _MAX_DELAY_SECONDS = 4.0
 _INCOMPLETE = "This file is incomplete, because the database did not respond. Download it again."
 
+Result = TypeVar("Result")
 ReadClicks = Callable[[Principal, Sequence[Link]], Awaitable[Mapping[str, ClickTotal]]]
 """Returns the clicks of links by code. Links without clicks may be left out."""
 
 
 async def csv_file(read_clicks: ReadClicks, principal: Principal, listed: Sequence[Link], origin: str) -> Response:
     """Return the links in `listed`."""
-    parts = [_BYTE_ORDER_MARK + format_rows([EXPORTED_COLUMNS])]
-    for start in range(0, len(listed), _LINKS_PER_PAGE):
-        parts.append(await _rows(read_clicks, principal, listed[start : start + _LINKS_PER_PAGE], origin))
+    parts = [BYTE_ORDER_MARK + format_rows([EXPORTED_COLUMNS])]
+    for start in range(0, len(listed), LINKS_PER_PAGE):
+        parts.append(await _rows(read_clicks, principal, listed[start : start + LINKS_PER_PAGE], origin))
     return Response("".join(parts), headers=_HEADERS, media_type="text/csv")
 
 
@@ -50,37 +53,39 @@ async def export_links(
 
     async def read(after: PageCursor | None) -> tuple[str, PageCursor | None]:
         """Return the rows of a page, and the cursor of the next page."""
-        page = await links.list(principal, _LINKS_PER_PAGE, after, selection, sort)
+        page = await links.list(principal, LINKS_PER_PAGE, after, selection, sort)
         return await _rows(read_clicks, principal, page.links, origin), page.next
-
-    async def read_patiently(after: PageCursor) -> tuple[str, PageCursor | None]:
-        backoff = Backoff(_FIRST_DELAY_SECONDS, _MAX_DELAY_SECONDS)
-        for _ in range(_MAX_ATTEMPTS - 1):
-            try:
-                return await read(after)
-            except Unavailable:
-                await asyncio.sleep(backoff.next_seconds())
-        return await read(after)
 
     first = await read(None)
 
     async def parts() -> AsyncIterator[str]:
-        yield _BYTE_ORDER_MARK + format_rows([EXPORTED_COLUMNS])
+        yield BYTE_ORDER_MARK + format_rows([EXPORTED_COLUMNS])
         rows, after = first
         while True:
             yield rows
             if after is None:
                 return
             try:
-                rows, after = await read_patiently(after)
+                rows, after = await read_with_retries(partial(read, after))
             except Unavailable:
                 yield format_rows([[_INCOMPLETE]])
                 raise
 
-    return _Export(parts(), headers=_HEADERS, media_type="text/csv")
+    return StreamedDownload(parts(), headers=_HEADERS, media_type="text/csv")
 
 
-class _Export(StreamingResponse):
+async def read_with_retries(read: Callable[[], Awaitable[Result]]) -> Result:
+    """Repeat a read while it raises Unavailable, so that a short outage does not end a long download."""
+    backoff = Backoff(_FIRST_DELAY_SECONDS, _MAX_DELAY_SECONDS)
+    for _ in range(_MAX_ATTEMPTS - 1):
+        try:
+            return await read()
+        except Unavailable:
+            await asyncio.sleep(backoff.next_seconds())
+    return await read()
+
+
+class StreamedDownload(StreamingResponse):
     """A response that is not completed if the database becomes unavailable.
 
     The server then closes the connection, so that clients report a failed download.

@@ -193,7 +193,7 @@ async def test_the_export_uses_the_stored_clicks_while_analytics_is_down(
     await LinkClicks(sessions._database).save([LinkStats(code, 7, 0, 1, clock.at) for code in ("cat", "dog")])
     get_many = AsyncMock(side_effect=StoreUnavailable("Redis does not answer."))
     monkeypatch.setattr(AnalyticsService, "get_many", get_many)
-    monkeypatch.setattr(csv_export, "_LINKS_PER_PAGE", 1)
+    monkeypatch.setattr(csv_export, "LINKS_PER_PAGE", 1)
     rows = csv.DictReader((await browser.get("/ui/links.csv")).text.splitlines())
     assert [row["clicks"] for row in rows] == ["7", "7"]
     assert get_many.await_count == 1, "each attempt could take a second"

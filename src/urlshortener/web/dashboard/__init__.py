@@ -2,6 +2,7 @@
 
 HOME = "/ui"
 DOWNLOAD = f"{HOME}/links.csv"
+FULL_EXPORT = f"{HOME}/export.zip"
 QR_CODES = f"{HOME}/qr-codes"
 KEYS = f"{HOME}/keys"
 PEOPLE = f"{HOME}/people"

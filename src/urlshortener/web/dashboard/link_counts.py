@@ -82,11 +82,16 @@ class ExportedClicks:
         except (TimeoutError, Unavailable):
             self._has_failed = True
             return await self._links.clicks(principal, links)
-        return {
-            code: ClickTotal(total.access_count - total.bots, total.last_accessed_at)
-            for code, total in totals.items()
-            if total.last_accessed_at
-        }
+        return click_totals(totals)
+
+
+def click_totals(stats: Mapping[str, LinkStats]) -> Mapping[str, ClickTotal]:
+    """Return the clicks by people, by code. Links without clicks are left out."""
+    return {
+        code: ClickTotal(total.access_count - total.bots, total.last_accessed_at)
+        for code, total in stats.items()
+        if total.last_accessed_at
+    }
 
 
 def sparkline(counts: Sequence[int]) -> str:

@@ -29,6 +29,7 @@ from urlshortener.web.dashboard import (
     BRANDING,
     COMPARE,
     DOWNLOAD,
+    FULL_EXPORT,
     HEALTH,
     HOME,
     IMPORT,
@@ -52,6 +53,7 @@ from urlshortener.web.dashboard.branding_page import BrandingPage
 from urlshortener.web.dashboard.clicks.comparison_page import ComparisonPage
 from urlshortener.web.dashboard.clicks.group_pages import GroupPages
 from urlshortener.web.dashboard.clicks.reader import ClicksReader
+from urlshortener.web.dashboard.full_export import FullExport
 from urlshortener.web.dashboard.health_page import HealthPage
 from urlshortener.web.dashboard.imports.pages import ImportPages
 from urlshortener.web.dashboard.imports.result_page import ImportResultPage
@@ -112,6 +114,7 @@ def dashboard_routes(
         sign_in.protect(TAGS, groups.show_tags),
         sign_in.protect(TAGS + "/{tag:path}", groups.show_tag),
         sign_in.protect(DOWNLOAD, lists.download),
+        sign_in.protect(FULL_EXPORT, FullExport(links, analytics, public_url).download, role=Role.EDITOR),
         sign_in.protect(QR_CODES, lists.show_qr_codes),
         sign_in.protect("/ui/change", changes.show_list),
         sign_in.protect("/ui/change", changes.change, "POST", Role.EDITOR),

@@ -11,6 +11,7 @@ from urlshortener.analytics.dimensions import DIMENSIONS
 from urlshortener.errors import NotFound, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.api.csv_format import to_csv
+from urlshortener.web.csv_export import BYTE_ORDER_MARK
 from urlshortener.web.dashboard.clicks.reader import Clicks
 from urlshortener.web.dashboard.clicks.view import View
 from urlshortener.web.translation import country_name
@@ -18,7 +19,6 @@ from urlshortener.web.translation import country_name
 MAX_DOWNLOAD_SECONDS = 25.0
 
 _DAY = timedelta(days=1)
-_BYTE_ORDER_MARK = "\ufeff"  # without it, some spreadsheets misread accents
 _CSV_FORMATS = {"hour": "%Y-%m-%d %H:%M", "day": "%Y-%m-%d", "month": "%Y-%m"}
 
 
@@ -51,7 +51,7 @@ def download_clicks(clicks: Clicks | None, view: View, name: str, content: str, 
 def csv_download(table: str, name_parts: Sequence[str], period: Period | None, zone: tzinfo) -> Response:
     """Send a table as a file. If it covers a period, its name ends with the dates and the time zone of its rows."""
     suffix = f"_{period.start}_{period.last_day}_{str(zone).replace('/', '-')}" if period else ""
-    return Response(_BYTE_ORDER_MARK + table, headers=csv_headers(name_parts, suffix), media_type="text/csv")
+    return Response(BYTE_ORDER_MARK + table, headers=csv_headers(name_parts, suffix), media_type="text/csv")
 
 
 def csv_headers(name_parts: Sequence[str], suffix: str = "") -> Mapping[str, str]:

@@ -1,0 +1,159 @@
+"""The ZIP file with all links and clicks."""
+
+import csv
+import io
+from collections.abc import AsyncIterator
+from contextlib import aclosing
+from datetime import timedelta
+from typing import Any
+from zipfile import BadZipFile, ZipFile
+from zoneinfo import ZoneInfo
+
+import httpx
+import pytest
+
+from tests.analytics.accesses import CHROME
+from tests.web.conftest import RETENTION, Clock, access_event
+from tests.web.dashboard.pages import change, shorten
+from urlshortener.analytics.access_record import day_number
+from urlshortener.analytics.calendar import Calendar
+from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+from urlshortener.errors import StoreUnavailable
+from urlshortener.web import csv_export, zip_stream
+from urlshortener.web.dashboard import full_export
+from urlshortener.web.zip_stream import Rows, Table
+
+
+async def download(browser: httpx.AsyncClient) -> ZipFile:
+    response = await browser.get("/ui/export.zip")
+    assert response.headers["Content-Type"] == "application/zip"
+    archive = ZipFile(io.BytesIO(response.content))
+    assert archive.testzip() is None
+    return archive
+
+
+def rows_of(archive: ZipFile, name: str) -> list[dict[str, str]]:
+    return list(csv.DictReader(io.StringIO(archive.read(name).decode("utf-8-sig"), newline="")))
+
+
+async def test_the_clicks_of_each_link_add_up_to_its_total(
+    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(full_export, "LINKS_PER_PAGE", 2)
+    monkeypatch.setattr(full_export, "_LINKS_PER_STEP", 1)
+    await shorten(campaign, "https://example.com/", code="new")
+    await change(campaign, action="delete", code="dog")
+    archive = await download(campaign)
+    assert archive.read("links.csv") == (await campaign.get("/ui/links.csv")).content
+    links = [*rows_of(archive, "links.csv"), *rows_of(archive, "deleted-links.csv")]
+    totals = {link["code"]: int(link["clicks"]) for link in links}
+    assert totals == {"new": 0, "fox": 27, "cat": 9, "dog": 18}
+    countries = [row for row in rows_of(archive, "breakdowns.csv") if row["dimension"] == "country"]
+    for rows in (rows_of(archive, "clicks.csv"), countries):
+        assert {code: sum(int(row["clicks"]) for row in rows if row["code"] == code) for code in totals} == totals
+
+
+async def test_bots_are_separate_and_formulas_are_escaped(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, archive: DayArchive, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    agents = CHROME, CHROME, "curl/8.0"
+    await stats.record([access_event("cat", n, clock.at, user_agent=agent) for n, agent in enumerate(agents)])
+    await archive.save(day_number(clock.at) - 20, {"cat": {"8c": 1, "0": 1, "0=cmd": 1}})
+    files = await download(browser)
+    assert [(row["day"], row["clicks"], row["bots"]) for row in rows_of(files, "clicks.csv")] == [
+        ("2026-11-03", "1", "0"),
+        ("2026-11-23", "2", "1"),
+    ]
+    values = [(row["dimension"], row["value"], row["clicks"]) for row in rows_of(files, "breakdowns.csv")]
+    assert values[0] == ("source", "'=cmd", "1") and ("browser", "Chrome", "2") in values
+
+
+@pytest.mark.parametrize("is_merged", [False, True])
+async def test_old_days_have_one_row_for_each_month(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, archive: DayArchive, clock: Clock, is_merged: bool
+) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    await stats.record([access_event("cat", 0, clock.at)])
+    for days in (100, 101):
+        await archive.save(day_number(clock.at - timedelta(days)), {"cat": {"8c": 2}})
+    if is_merged:
+        await archive.clean_up(clock.at.date(), RETENTION)
+    rows = rows_of(await download(browser), "clicks.csv")
+    assert [(row["month"], row["day"], row["clicks"]) for row in rows] == [
+        ("2026-08", "", "4"),
+        ("2026-11", "2026-11-23", "1"),
+    ]
+
+
+async def test_without_links_the_files_have_only_a_header(browser: httpx.AsyncClient, calendar: Calendar) -> None:
+    calendar.zone = ZoneInfo("Asia/Tokyo")
+    archive = await download(browser)
+    readme = archive.read("README.txt").decode()
+    assert "at 19:00 (Asia/Tokyo)" in readme
+    for name in archive.namelist()[1:]:
+        assert name in readme and archive.read(name).count(b"\n") == 1
+
+
+async def test_an_outage_is_reported_before_the_download_begins(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def fail(*_: object) -> None:
+        raise StoreUnavailable("down")
+
+    monkeypatch.setattr(stats, "records_by_day", fail)
+    assert (await browser.get("/ui/export.zip")).status_code == 503
+
+
+async def test_a_short_outage_does_not_end_the_download(
+    campaign: httpx.AsyncClient, stats: SqliteAnalytics, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    get_many, failures = stats.get_many, [StoreUnavailable("down")] * 2
+
+    async def fail_twice(*arguments: Any) -> Any:
+        if failures:
+            raise failures.pop()
+        return await get_many(*arguments)
+
+    monkeypatch.setattr(stats, "get_many", fail_twice)
+    monkeypatch.setattr(csv_export, "_FIRST_DELAY_SECONDS", 0.001)
+    assert len(rows_of(await download(campaign), "clicks.csv")) == 27
+    assert not failures
+
+
+async def numbers(count: int, error: Exception | None = None) -> AsyncIterator[Rows]:
+    for number in range(count):
+        yield [[str(number)]]
+    if error:
+        raise error
+
+
+@pytest.mark.parametrize(("limit", "value"), [("MAX_ROWS", 2), ("_MAX_BYTES", 12)])
+async def test_a_long_table_continues_in_further_files(
+    clock: Clock, monkeypatch: pytest.MonkeyPatch, limit: str, value: int
+) -> None:
+    monkeypatch.setattr(zip_stream, limit, value)
+    parts = [part async for part in zip_stream.zip_stream({}, [Table("t", ["n"], numbers(5))], clock.at)]
+    archive = ZipFile(io.BytesIO(b"".join(parts)))
+    found = {name: "".join(row["n"] for row in rows_of(archive, name)) for name in archive.namelist()}
+    assert found == {"t.csv": "01", "t-2.csv": "23", "t-3.csv": "4"}
+
+
+async def test_a_failed_download_is_not_a_valid_zip_file(clock: Clock) -> None:
+    received = io.BytesIO()
+    with pytest.raises(StoreUnavailable):
+        async for part in zip_stream.zip_stream(
+            {}, [Table("t", ["n"], numbers(5, StoreUnavailable("down")))], clock.at
+        ):
+            received.write(part)
+    assert received.tell()
+    with pytest.raises(BadZipFile):
+        ZipFile(received)
+
+
+async def test_a_cancelled_download_reads_no_further_rows(clock: Clock) -> None:
+    rows = numbers(5)
+    async with aclosing(zip_stream.zip_stream({}, [Table("t", ["n"], rows)], clock.at)) as parts:
+        await anext(parts)
+    assert await anext(rows) == [["1"]]
