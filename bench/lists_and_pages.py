@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import io
 import random
 import re
 import sqlite3
@@ -11,12 +12,18 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from typing import Any
 from urllib.parse import urlencode
+from zipfile import ZipFile
 
 import httpx
 
 from bench.harness import cores, links, traffic
 from bench.harness.day_records import QUARTER_HOURS, RECORD, TOP
-from bench.harness.page_views import PAGES_PER_SECOND, REDIRECTS_PER_SECOND, compare_redirects
+from bench.harness.page_views import (
+    PAGES_PER_SECOND,
+    REDIRECTS_PER_SECOND,
+    compare_redirects,
+    compare_redirects_with_download,
+)
 from bench.harness.response_times import p95, response_ms, signed_in
 from bench.harness.results import Goal
 from bench.harness.run import Run
@@ -24,11 +31,12 @@ from bench.harness.services import Service
 from tests.end_to_end.systems import migrate
 from tests.local_servers.waiting import wait_until
 from urlshortener.analytics.access_record import day_number
-from urlshortener.analytics.day_record import ALL_LINKS, TOP_LINKS
-from urlshortener.analytics.repository import LinkCounts
+from urlshortener.analytics.day_record import ALL_LINKS, BOTS, CLICKS, TOP_LINKS, VISITORS
+from urlshortener.analytics.repository import LinkCounts, LinkStats
 from urlshortener.bootstrap.backends import open_analytics, open_database, open_day_archive
 from urlshortener.links.selection import DELETED, MIN_SEARCH_LENGTH, SORTS, STATES
 from urlshortener.settings import Settings
+from urlshortener.web.dashboard import FULL_EXPORT
 
 TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
@@ -42,7 +50,7 @@ INTERPRETATION = (
     "A filtered list reads a sample of links at most once a minute, which is too rare to affect its p95. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
     "a second. With SQLite, one process on one core does everything. With PostgreSQL, analytics-service serves the "
-    "pages from another core than that of the redirects."
+    "pages from another core than that of the redirects. The same is then done with a download of all links and clicks."
 )
 
 _LINKS = 1_000_000
@@ -112,6 +120,7 @@ def measure(run: Run) -> None:
     service = _with_sqlite(run, count)
     _measure_all(run, "SQLite", service, service, count)
     compare_redirects(run, "One process", service, service, list(_pages(count).values()))
+    compare_redirects_with_download(run, "One process", service, service, FULL_EXPORT)
     _run_in_sqlite(service, _CLICK_ALMOST_ALL)
     _measure(run, "SQLite, page", service, _FEW_UNCLICKED_PAGES, _FAST_MS)
     service.close()
@@ -123,6 +132,7 @@ def measure(run: Run) -> None:
     analytics = run.start(Service("analytics", settings), cores.LOAD)
     _wait_for_tag_sums(run, "PostgreSQL, adding up all tags again", analytics)
     compare_redirects(run, "Two services", shortener, analytics, list(_pages(count).values()))
+    compare_redirects_with_download(run, "Two services", shortener, analytics, FULL_EXPORT)
     _run_in_postgresql(run, database, _CLICK_ALMOST_ALL)
     _measure(run, "PostgreSQL, page", analytics, _FEW_UNCLICKED_PAGES, _FAST_MS)
 
@@ -142,6 +152,28 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
     _measure_updates(run, database, api, pages)
     _measure_changed_tags(run, database, api, pages)
     _measure_activity_after_bulk_change(run, database, api, pages)
+    _measure_blocked_domain(run, database, pages)
+    _measure_full_export(run, database, pages, count)
+
+
+def _measure_blocked_domain(run: Run, database: str, service: Service) -> None:
+    with signed_in(service.urls[0]) as client:
+        path = client.post("/ui/blocked-domains", data={"domain": "example.com"}).headers["Location"]
+        _measure(run, f"{database}, page", service, {"a blocked domain that every link has": path}, _FAST_MS)
+        client.post("/ui/blocked-domains", data={"unblock": "example.com"})
+
+
+def _measure_full_export(run: Run, database: str, service: Service, count: int) -> None:
+    with signed_in(service.urls[0]) as client:
+        started = time.perf_counter()
+        content = client.get(FULL_EXPORT).raise_for_status().content
+        run.figure(f"{database}, download: all links and clicks", "s", [time.perf_counter() - started], scales=False)
+    with ZipFile(io.BytesIO(content)) as archive:
+        rows = {name: archive.read(name).count(b"\n") - 1 for name in archive.namelist() if name.endswith(".csv")}
+    link_rows = sum(number for name, number in rows.items() if "links" in name)
+    others = sum(rows.values()) - link_rows
+    words = f"{database}: the ZIP file has {len(content) / 1e6:.0f} MB, {link_rows:,} links and {others:,} other rows"
+    run.check(words, holds=link_rows == count and others > 0)
 
 
 def _measure_searches(run: Run, database: str, service: Service, count: int) -> None:
@@ -265,6 +297,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "two characters that every link has, most clicks": "/ui?q=ex&sort=clicks",
         "two words that no link has both": "/ui?q=newsletter+giraffe",
         "two words, 60,000 matches, all old": "/ui?q=newsletter+imported",
+        "a domain that every link has": "/ui?domain=example.com",
         "most clicks": "/ui?sort=clicks",
         "links without clicks": "/ui?state=unclicked",
         "links without clicks, with a tag of 1 link in 4": "/ui?state=unclicked&tag=unused",
@@ -339,10 +372,13 @@ def _run_in_postgresql(run: Run, database: str, *statements: str) -> None:
 async def _store_days(settings: Settings, count: int, open_days: int) -> None:
     """Store the records of each day. The last `open_days` go to the analytics store, and the others to the archive."""
     codes = traffic.codes(count)
-    followed = [*codes[-100:], *(code for code in codes if code < f"0{len(_TAGS):02x}"), ALL_LINKS]
-    records = {**dict.fromkeys(followed, RECORD | QUARTER_HOURS), TOP_LINKS: TOP}
-    today = day_number(datetime.now(UTC).date())
+    followed = [*codes[-100:], *(code for code in codes if code < f"0{len(_TAGS):02x}")]
+    records = {**dict.fromkeys([*followed, ALL_LINKS], RECORD | QUARTER_HOURS), TOP_LINKS: TOP}
+    now = datetime.now(UTC)
+    today = day_number(now.date())
     stats, database = open_analytics(settings), open_database(settings)
+    clicks, bots, visitors = (_DAYS * RECORD[key] for key in (CLICKS, BOTS, VISITORS))
+    await stats.load([LinkCounts(code, LinkStats(code, clicks, bots, visitors, now), {}) for code in followed])
     for age in range(_DAYS):
         if age < open_days:
             await stats.load([LinkCounts(code, None, {today - age: record}) for code, record in records.items()])

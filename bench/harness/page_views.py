@@ -1,9 +1,9 @@
-"""Measure how long redirects take with and without pages being viewed, alternately."""
+"""Measure how long redirects take with and without pages being viewed or a file being downloaded, alternately."""
 
 import itertools
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
@@ -20,41 +20,61 @@ PAGES_PER_SECOND = 5  # as many as 25 open pages request to update their numbers
 
 _LATENCIES = {"p50": "p50_ms", "p99": "p99_ms", "longest": "longest_ms"}
 
+_Work = Callable[[httpx.Client, threading.Event], None]  # sends requests until the event is set
+
 
 def compare_redirects(run: Run, what: str, shortener: Service, pages: Service, paths: Sequence[str]) -> None:
     """Add the figures. The pages are viewed one after the other, in each language."""
+    view = partial(_view, itertools.cycle(itertools.product(LANGUAGES, paths)))
+    _compare(run, f"{what}: redirects while pages are viewed", shortener, pages, view, baseline_name="without pages")
+
+
+def compare_redirects_with_download(run: Run, what: str, shortener: Service, pages: Service, path: str) -> None:
+    """Add the figures. The download begins again in each round, so only its first seconds are measured."""
+    download = partial(_download, path)
+    _compare(run, f"{what}: redirects during a download", shortener, pages, download, baseline_name="without it")
+
+
+def _compare(run: Run, what: str, shortener: Service, pages: Service, work: _Work, *, baseline_name: str) -> None:
     seconds = run.effort.seconds
     # The load generator shares its core with the client for the pages, whose work must not count as a delay.
     redirect = partial(open_loop.run, shortener.urls[0], run.requests(), spins=False, has_priority=True)
-    views = itertools.cycle(itertools.product(LANGUAGES, paths))
     waits: dict[bool, list[open_loop.Waits]] = {False: [], True: []}
     # This fills the cache. A higher rate would leave events to be counted during the measurement.
     redirect(per_second=2 * REDIRECTS_PER_SECOND, seconds=2 * seconds)
     with signed_in(pages.urls[0]) as client, ThreadPoolExecutor(1) as beside:
-        for has_pages in run.alternate(one=False, other=True):
+        for has_work in run.alternate(one=False, other=True):
             ended = threading.Event()
-            viewing = beside.submit(_view, client, views if has_pages else iter(()), ended)
+            working = beside.submit(work if has_work else lambda *_: None, client, ended)
             try:
-                waits[has_pages].append(redirect(per_second=REDIRECTS_PER_SECOND, seconds=seconds))
+                waits[has_work].append(redirect(per_second=REDIRECTS_PER_SECOND, seconds=seconds))
             finally:
                 ended.set()
-            viewing.result()
+            working.result()
     errors = sum(each.errors for each in (*waits[False], *waits[True]))
-    run.check(f"{what}: {errors} redirects failed", holds=not errors)
+    run.check(f"{what}: {errors} failed", holds=not errors)
     for name, field in _LATENCIES.items():
         run.figure(
-            f"{what}: redirects while pages are viewed, {name}",
+            f"{what}, {name}",
             "ms",
             [getattr(each, field) for each in waits[True]],
             baseline=[getattr(each, field) for each in waits[False]],
-            baseline_name="without pages",
+            baseline_name=baseline_name,
         )
 
 
-def _view(client: httpx.Client, views: Iterator[tuple[str, str]], ended: threading.Event) -> None:
+def _view(views: Iterator[tuple[str, str]], client: httpx.Client, ended: threading.Event) -> None:
     for language, path in views:
         next_at = time.monotonic() + 1 / PAGES_PER_SECOND
         client.headers["Accept-Language"] = language
         response_ms(client, path)
         if ended.wait(max(0, next_at - time.monotonic())):
             return
+
+
+def _download(path: str, client: httpx.Client, ended: threading.Event) -> None:
+    while not ended.is_set():
+        with client.stream("GET", path) as response:
+            for _ in response.raise_for_status().iter_raw():
+                if ended.is_set():
+                    return

@@ -18,6 +18,7 @@ from urlshortener.telemetry import LOG
 from urlshortener.transfer.spreadsheet import EXPORTED_COLUMNS, format_rows, link_cells
 
 LINKS_PER_PAGE = 500
+_LINKS_PER_STEP = 20
 BYTE_ORDER_MARK = "\ufeff"  # without it, Excel does not read the file as UTF-8
 _HEADERS = {"Content-Disposition": 'attachment; filename="links.csv"'}
 _MAX_ATTEMPTS = 5
@@ -26,6 +27,7 @@ _MAX_DELAY_SECONDS = 4.0
 _INCOMPLETE = "This file is incomplete, because the database did not respond. Download it again."
 
 Result = TypeVar("Result")
+Rows = Sequence[Sequence[str]]
 ReadClicks = Callable[[Principal, Sequence[Link]], Awaitable[Mapping[str, ClickTotal]]]
 """Returns the clicks of links by code. Links without clicks may be left out."""
 
@@ -40,7 +42,14 @@ async def csv_file(read_clicks: ReadClicks, principal: Principal, listed: Sequen
 
 async def _rows(read_clicks: ReadClicks, principal: Principal, listed: Sequence[Link], origin: str) -> str:
     clicks = await read_clicks(principal, listed)
-    return format_rows(link_cells(link, origin, clicks.get(link.code)) for link in listed)
+    return "".join([format_rows(rows) async for rows in link_rows(listed, origin, clicks)])
+
+
+async def link_rows(listed: Sequence[Link], origin: str, clicks: Mapping[str, ClickTotal]) -> AsyncIterator[Rows]:
+    """Yield the rows of these links in small batches, and let redirects run in between."""
+    for start in range(0, len(listed), _LINKS_PER_STEP):
+        await asyncio.sleep(0)
+        yield [link_cells(link, origin, clicks.get(link.code)) for link in listed[start : start + _LINKS_PER_STEP]]
 
 
 async def export_links(

@@ -10,12 +10,10 @@ from itertools import count
 from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
 from urlshortener.transfer.spreadsheet import format_rows
-from urlshortener.web.csv_export import BYTE_ORDER_MARK
+from urlshortener.web.csv_export import BYTE_ORDER_MARK, Rows
 
 MAX_ROWS = 1_000_000  # in one file; Excel opens at most 1,048,576
 _MAX_BYTES = 1024**3  # in one file; from 2 GiB, ZIP needs an extension that not every program can read
-
-Rows = Sequence[Sequence[str]]
 
 
 @dataclass(frozen=True, slots=True)

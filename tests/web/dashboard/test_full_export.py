@@ -21,8 +21,9 @@ from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.web import csv_export, zip_stream
+from urlshortener.web.csv_export import Rows
 from urlshortener.web.dashboard import full_export
-from urlshortener.web.zip_stream import Rows, Table
+from urlshortener.web.zip_stream import Table
 
 
 async def download(browser: httpx.AsyncClient) -> ZipFile:

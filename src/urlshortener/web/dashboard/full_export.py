@@ -16,11 +16,11 @@ from urlshortener.links.selection import ALL, DELETED, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import escape_formula
-from urlshortener.transfer.spreadsheet import EXPORTED_COLUMNS, link_cells
-from urlshortener.web.csv_export import LINKS_PER_PAGE, StreamedDownload, read_with_retries
+from urlshortener.transfer.spreadsheet import EXPORTED_COLUMNS
+from urlshortener.web.csv_export import LINKS_PER_PAGE, Rows, StreamedDownload, link_rows, read_with_retries
 from urlshortener.web.dashboard.link_counts import click_totals
 from urlshortener.web.public_url import PublicUrl
-from urlshortener.web.zip_stream import MAX_ROWS, Rows, Table, zip_stream
+from urlshortener.web.zip_stream import MAX_ROWS, Table, zip_stream
 
 _LINKS_PER_STEP = 10  # a link can have a hundred records of 5 kB each
 
@@ -96,8 +96,8 @@ class _Tables:
             page = await read_with_retries(partial(self._links.list, self._principal, LINKS_PER_PAGE, after, selection))
             stats = await read_with_retries(partial(self._analytics.get_many, [link.code for link in page.links]))
             self._clicked.append("\n".join(link.code for link in page.links if link.code in stats))
-            clicks = click_totals(stats)
-            yield [link_cells(link, self._origin, clicks.get(link.code)) for link in page.links]
+            async for rows in link_rows(page.links, self._origin, click_totals(stats)):
+                yield rows
             if (after := page.next) is None:
                 return
 
