@@ -193,3 +193,16 @@ async def test_other_tasks_run_between_links_that_are_slow_to_validate(links: Li
         await asyncio.sleep(0)
         iterations += 1
     assert iterations > 10
+
+
+async def test_the_header_idempotency_key_protects_items_without_a_key(shortener: httpx.AsyncClient) -> None:
+    async def codes(key: str) -> list[str]:
+        items = [{"url": URL}, {"url": URL}, {"url": URL, "idempotency_key": "own"}]
+        response = await shortener.post("/api/v1/urls/bulk", json={"items": items}, headers={"Idempotency-Key": key})
+        return [item["link"]["code"] for item in response.json()["items"]]
+
+    first, other = await codes("k" * 128), await codes("other")
+    assert await codes("k" * 128) == first
+    assert len({*first, *other}) == 5 and first[2] == other[2]
+    body, too_long = {"items": [{"url": URL}]}, {"Idempotency-Key": "k" * 129}
+    assert (await shortener.post("/api/v1/urls/bulk", json=body, headers=too_long)).json()["field"] == "Idempotency-Key"

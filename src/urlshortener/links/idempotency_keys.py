@@ -34,6 +34,12 @@ def check_key(key: str | None) -> None:
         )
 
 
+def key_of_item(key: str, position: int) -> str:
+    """Return the key of one link in a bulk request that has a key as a whole. Raises InvalidParameter."""
+    check_key(key)
+    return f"bulk-{hashlib.sha256(key.encode()).hexdigest()[:32]}-{position}"
+
+
 def digest(target: str, code: str | None, expires_at: datetime | None, **others: object) -> bytes:
     """Return a hash of the fields that a client sent. Reusing a key with different fields is an error.
 

@@ -1,6 +1,7 @@
 """The API routes for links. They only translate between HTTP and `LinkService`, which contains all rules."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Annotated, Any
 
 import msgspec
@@ -9,6 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import InvalidRequest
+from urlshortener.links.idempotency_keys import key_of_item
 from urlshortener.links.link import UNCHANGED, Change, Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
@@ -68,14 +70,16 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
         responses=problems(400, 401, 413, 415, 422, 503),
         openapi_extra={"requestBody": CSV_BODY},
     )
-    async def create_links(request: Request, body: BulkCreate) -> Response:
+    async def create_links(request: Request, body: BulkCreate, idempotency_key: IdempotencyKey = None) -> Response:
         """Create up to 1,000 links, from JSON or CSV.
 
         Valid links are created even if others are not. The status is then still 200, so check the field `failed`.
-        After a 503 response, repeat the whole request: links with an idempotency_key are not created twice.
+        After a 503 response, repeat the whole request: links with an idempotency_key are not created twice. The header
+        Idempotency-Key protects all other links, as long as their order stays the same.
         """
         short_origin = public_url.of(request.scope)
-        new = [item for item in body.items if isinstance(item, NewLink)]
+        numbered = enumerate(body.items)
+        new = [_with_key(item, idempotency_key, position) for position, item in numbered if isinstance(item, NewLink)]
         request.app.state.limits.count_new_links(request.scope, request.state.principal, len(new))
         created = iter(await links.create_many(request.state.principal, new, public_url.own_hosts(request.scope)))
         outcomes = [next(created) if isinstance(item, NewLink) else item for item in body.items]
@@ -162,6 +166,13 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
         return ShortLink.of(await links.update(request.state.principal, code, change, own_hosts), short_origin)
 
     return router
+
+
+def _with_key(item: NewLink, request_key: str | None, position: int) -> NewLink:
+    """Derive an idempotency key from that of the bulk request, unless the item has its own."""
+    if request_key is None or item.idempotency_key is not None:
+        return item
+    return replace(item, idempotency_key=key_of_item(request_key, position))
 
 
 def _file(media_type: str, *errors: int) -> dict[int | str, dict[str, Any]]:
