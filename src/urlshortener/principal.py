@@ -16,7 +16,7 @@ class Role(StrEnum):
 
     CREATOR = "creator"  # create links, but read nothing
     VIEWER = "viewer"  # read links and counts
-    EDITOR = "editor"  # do both, and change or delete links and tags
+    EDITOR = "editor"  # read, create, change and delete links and tags
     ADMIN = "admin"  # also manage people and API keys
 
 

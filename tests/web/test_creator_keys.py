@@ -32,11 +32,17 @@ async def as_creator(admin: httpx.AsyncClient) -> dict[str, str]:
     return {"X-Api-Key": response.json()["key"]}
 
 
-async def test_a_creator_reuses_only_its_own_links(admin: httpx.AsyncClient, as_creator: dict[str, str]) -> None:
+async def test_a_creator_reuses_only_its_own_unchanged_links(
+    admin: httpx.AsyncClient, as_creator: dict[str, str]
+) -> None:
     other = await admin.post(URLS, json=NEW)
     first, second = [await admin.post(URLS, json={**NEW, "reuse": True}, headers=as_creator) for _ in range(2)]
     assert (first.status_code, second.status_code) == (201, 200)
     assert second.json()["code"] == first.json()["code"] != other.json()["code"]
+
+    changed = {"url": "https://example.com/changed"}
+    await admin.patch(first.headers["Location"], json=changed)
+    assert (await admin.post(URLS, json={**NEW, **changed, "reuse": True}, headers=as_creator)).status_code == 201
 
 
 async def test_a_repeated_request_does_not_show_later_changes_to_a_creator(
@@ -46,12 +52,22 @@ async def test_a_repeated_request_does_not_show_later_changes_to_a_creator(
     first = (await admin.post(URLS, json=NEW, headers=headers)).json()
     clock.advance(minutes=1)
     change = {"url": "https://example.com/private", "title": "Private", "note": "private", "enabled": False}
-    changed = (await admin.patch(f"{URLS}/{first['code']}", json={**change, "tags": ["private"]})).json()
+    assert (await admin.patch(f"{URLS}/{first['code']}", json={**change, "tags": ["private"]})).status_code == 200
 
     assert (await admin.post(URLS, json=NEW, headers=headers)).json() == first
     bulk = await admin.post(f"{URLS}/bulk", json={"items": [{**NEW, "idempotency_key": "order-1"}]}, headers=as_creator)
     assert bulk.json()["items"][0]["link"] == first
-    assert (await admin.post(URLS, json=NEW, headers={"Idempotency-Key": "order-1"})).json() == changed
+
+
+async def test_idempotency_keys_are_shared_only_among_creators(
+    admin: httpx.AsyncClient, as_creator: dict[str, str]
+) -> None:
+    replacement = (await admin.post("/api/v1/keys", json={"name": "shop (2)", "role": "creator"})).json()["key"]
+    of_admin, of_creator, of_replacement = [
+        (await admin.post(URLS, json=NEW, headers={**headers, "Idempotency-Key": "k" * 128})).json()["code"]
+        for headers in ({}, as_creator, {"X-Api-Key": replacement})
+    ]
+    assert of_admin != of_creator == of_replacement
 
 
 async def test_people_cannot_be_creators(admin: httpx.AsyncClient) -> None:

@@ -14,10 +14,12 @@ import msgspec
 from urlshortener.errors import InvalidParameter
 from urlshortener.links.repository import LinkRepository
 from urlshortener.messages import Message
+from urlshortener.principal import Principal, Role
 from urlshortener.telemetry import LOG
 
 MAX_KEY_LENGTH = 128
 _KEY = re.compile(rf"[\x20-\x7e]{{1,{MAX_KEY_LENGTH}}}", re.ASCII)
+_CREATOR_PREFIX = "creator\t"  # no client can send a key with a tab
 
 FIRST_REMOVAL_SECONDS = 60.0
 REMOVAL_SECONDS = 3600.0
@@ -32,6 +34,16 @@ def check_key(key: str | None) -> None:
         raise InvalidParameter(
             Message("Idempotency-Key must be 1 to %(max)s printable characters.", max=MAX_KEY_LENGTH), "Idempotency-Key"
         )
+
+
+def stored_key(key: str | None, principal: Principal) -> str | None:
+    """Return a key as it is stored. Raises InvalidParameter.
+
+    The keys of creators are kept apart, so that they cannot find other links by guessing their keys. All creators of a
+    space share them, so that a request can still be repeated after its API key was replaced.
+    """
+    check_key(key)
+    return key if key is None or principal.has(Role.VIEWER) else _CREATOR_PREFIX + key
 
 
 def key_of_item(key: str, position: int) -> str:

@@ -98,7 +98,7 @@ class LinkService:
         """Like `create`, but if `new.reuse` is set, return an active link with the same values if there is one.
 
         The values are the target, the options and, if the client has chosen one, the code. Also return whether the link
-        is new. Two concurrent requests may still create two links. A creator only gets links that it has created.
+        is new. Two concurrent requests may still create two links. A creator only gets its own, unchanged links.
         """
         if new.reuse:
             principal.require(Role.CREATOR)
@@ -114,7 +114,8 @@ class LinkService:
         created_by = None if principal.has(Role.VIEWER) else principal.name
         selection = LinkFilter(target=draft.target, state=ACTIVE, created_by=created_by, space=principal.space)
         page = await self._read_page(_MAX_COMPARED, None, selection, CREATED)
-        return next((link for link in page.links if _is_same(link, draft)), None)
+        visible = (link for link in page.links if principal.has(Role.VIEWER) or link.version == 1)
+        return next((link for link in visible if _is_same(link, draft)), None)
 
     async def create_many(
         self, principal: Principal, new: Sequence[NewLink], own_hosts: OwnHosts

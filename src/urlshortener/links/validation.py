@@ -68,8 +68,7 @@ class LinkValidator:
         self, principal: Principal, new: NewLink, own_hosts: OwnHosts, now: datetime, id_: UUID | None = None
     ) -> Draft:
         """Validate a new link. Generate its id and code, because they must stay the same when the write is retried."""
-        key = new.idempotency_key
-        idempotency_keys.check_key(key)
+        key = idempotency_keys.stored_key(new.idempotency_key, principal)
         target = self._check_url(new.url, own_hosts)
         # With an idempotency key, the repository checks the expiry, because a repeated request must return its link
         # even if the link has expired in the meantime.

@@ -29,8 +29,6 @@ class ApiRoute(APIRoute):
 
     def __init__(self, path: str, endpoint: Callable[..., Any], **options: Any) -> None:
         options["responses"] = (options.get("responses") or {}) | problems(429)
-        if {"POST", "PUT", "PATCH", "DELETE"} & set(options.get("methods") or ()):
-            options["responses"] |= problems(403)
         security: dict[str, Any] = {"security": [{name: []} for name in SECURITY_SCHEMES]}
         options["openapi_extra"] = security | (options.get("openapi_extra") or {})
         super().__init__(path, endpoint, **options)
