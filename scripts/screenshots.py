@@ -114,10 +114,11 @@ def _create_examples(service: Process) -> None:
             client.post("/urls", json=fields).raise_for_status()
         client.patch("/urls/survey", json={"enabled": False}).raise_for_status()
         client.patch("/urls/webinar-newsletter", json={"title": "Webinar invitation"}).raise_for_status()
-    with httpx.Client(base_url=f"{service.urls[0]}/ui", headers={"Origin": service.urls[0]}) as browser:
+    origin = service.urls[0]
+    with httpx.Client(base_url=f"{origin}/ui", headers={"Origin": origin}, follow_redirects=True) as browser:
         browser.post("/sign-in", data={"key": API_KEY})
         for domain in ("phishing.example", "spam.example"):
-            assert browser.post("/blocked-domains", data={"domain": domain}).is_redirect
+            assert f"{domain} is blocked" in browser.post("/blocked-domains", data={"domain": domain}).text
     for arguments in (("invite", "ana@acme.example"), ("invite", "ken@acme.example"), ("keys", "create", "newsletter")):
         service.ask(*arguments).check_returncode()
 

@@ -15,15 +15,13 @@ def store(database: Database) -> BlockedDomainStore:
     return BlockedDomainStore(database, BlockedDomains())
 
 
-async def test_a_change_applies_at_once_and_in_other_processes_after_a_reload(
-    store: BlockedDomainStore, database: Database
-) -> None:
+async def test_a_change_applies_in_every_process_after_a_reload(store: BlockedDomainStore, database: Database) -> None:
     other = BlockedDomainStore(database, BlockedDomains())
     await store.block(ADMIN, "Bücher.example")
-    assert store.current.find("shop.xn--bcher-kva.example") == "xn--bcher-kva.example"
     await other.reload()
-    assert other.current.find("xn--bcher-kva.example")
-    await other.unblock(ADMIN, "bücher.example")
+    assert other.current.find("shop.xn--bcher-kva.example") == "xn--bcher-kva.example"
+    await store.unblock(ADMIN, "bücher.example")
+    await other.reload()
     assert not other.current.find("xn--bcher-kva.example")
     assert await store.list(ADMIN, 10) == []
 

@@ -1,12 +1,14 @@
 """The page "Blocked domains" in a real browser."""
 
+from contextlib import closing
+
 import httpx
 from axe_playwright_python.sync_playwright import Axe  # type: ignore[import-untyped]
 from playwright.sync_api import Browser, expect
 
 from tests.end_to_end.browser import new_page, open_menu, sign_in
 from tests.end_to_end.client import create_link
-from tests.end_to_end.systems import WITH_KEY, System
+from tests.end_to_end.systems import API_KEY, WITH_KEY, System, all_in_one
 from tests.local_servers.waiting import wait_until
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
 
@@ -23,7 +25,7 @@ def test_an_admin_blocks_a_domain_and_disables_its_links(chromium: Browser, syst
     with new_page(chromium, viewport={"width": 360, "height": 740}) as page:
         sign_in(page, system)
         open_menu(page, "Menu").get_by_role("link", name="Blocked domains").click()
-        page.get_by_label("Domain or URL").fill("https://www.phishing.example/offer")
+        page.get_by_label("Domain or URL").fill("https://phishing.example/offer")
         page.keyboard.press("Enter")
         expect(page.get_by_text("phishing.example is blocked.")).to_be_visible()
         found = Axe().run(page)
@@ -35,3 +37,15 @@ def test_an_admin_blocks_a_domain_and_disables_its_links(chromium: Browser, syst
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_text("Disabled").first).to_be_visible()
     wait_until(lambda: httpx.head(f"{system.shortener}/{code}").status_code == 410, "the link is disabled", 10)
+
+
+def test_a_domain_is_blocked_from_the_first_request_after_a_restart() -> None:
+    with closing(all_in_one()) as system:
+        system.start()
+        with httpx.Client(base_url=system.shortener, headers={"Origin": system.shortener}) as browser:
+            browser.post("/ui/sign-in", data={"key": API_KEY})
+            browser.post("/ui/blocked-domains", data={"domain": "phishing.example"})
+        (process,) = system.processes
+        process.stop()
+        process.start()
+        assert is_rejected(system)

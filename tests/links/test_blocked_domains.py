@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from urlshortener.errors import InvalidUrl
+from urlshortener.errors import InvalidUrl, StoreUnavailable
 from urlshortener.links.blocked_domains import BlockedDomains
 
 LIST = """
@@ -79,3 +79,8 @@ def test_the_file_is_read_again_when_it_changes(path: Path, caplog: pytest.LogCa
     assert not is_blocked(domains, "https://evil.example/")
     read, unreadable = "blocked_domains_read", "blocked_domains_unreadable"
     assert [record.message for record in caplog.records] == [unreadable, read, unreadable, read]
+
+
+def test_no_url_is_accepted_before_the_domains_in_the_database_are_known() -> None:
+    with pytest.raises(StoreUnavailable):
+        BlockedDomains(in_database=None).check("https://example.com/")

@@ -1,4 +1,4 @@
-"""Stores the domains that admins have blocked in the links database, and keeps a copy in each process."""
+"""Stores blocked domains in the links database, and keeps a copy in each process."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -35,7 +35,7 @@ class BlockedDomain:
 
 
 class BlockedDomainStore:
-    """Blocks and unblocks domains, for all spaces. Other processes apply a change within RELOAD_SECONDS.
+    """Blocks and unblocks domains, for all spaces. A change applies after the next `reload`.
 
     Changes are stored in the AccountHistory. Methods with a principal raise Forbidden unless it is an admin of the
     first space. They raise StoreUnavailable or OutcomeUnknown if the database does not answer.
@@ -44,19 +44,21 @@ class BlockedDomainStore:
     def __init__(self, database: Database, current: BlockedDomains, now: Callable[[], datetime] = utc_now) -> None:
         self._database = database
         self._now = now
+        self._reloading = asyncio.Lock()  # so that an older result cannot replace a newer one
         self.current = current
 
     async def reload(self) -> None:
         """Update `current` from the database."""
-        rows = await self._database.read(partial(fetch_all, statement=select(_COLUMNS.domain)))
+        async with self._reloading:
+            rows = await self._database.read(partial(fetch_all, statement=select(_COLUMNS.domain)))
         self.current.in_database = frozenset(domain for (domain,) in rows)
 
     async def reload_regularly(self) -> None:
-        """Call `reload` at once and then every RELOAD_SECONDS, until cancelled."""
+        """Call `reload` every RELOAD_SECONDS, until cancelled."""
         while True:
+            await asyncio.sleep(RELOAD_SECONDS)
             with suppress(Unavailable):
                 await self.reload()
-            await asyncio.sleep(RELOAD_SECONDS)
 
     async def list(self, principal: Principal, limit: int, offset: int = 0) -> Sequence[BlockedDomain]:
         """Return the blocked domains, the newest first."""
@@ -86,7 +88,6 @@ class BlockedDomainStore:
         if not await self._database.write(work):
             detail = Message("At most %(max)s domains can be blocked here. Unblock one first.", max=MAX_BLOCKED_DOMAINS)
             raise InvalidBody(detail, "domain")
-        await self.reload()
 
     async def unblock(self, principal: Principal, domain: str) -> None:
         """Undo `block`. The domain need not be blocked. Raises InvalidUrl if it is not a domain."""
@@ -101,7 +102,6 @@ class BlockedDomainStore:
                 await record(connection, self._database, change)
 
         await self._database.write(work)
-        await self.reload()
 
 
 def _require_admin(principal: Principal) -> None:

@@ -145,10 +145,10 @@ def open_brands(settings: Settings, database: "Database") -> "BrandStore":
 
 
 def open_blocked_domains(settings: Settings, database: "Database") -> "BlockedDomainStore":
-    """Return the store for blocked domains in this database. The settings may name a file with further domains."""
+    """Return the store for blocked domains in this database. The settings may name a file with more domains."""
     from urlshortener.blocklist.store import BlockedDomainStore  # noqa: PLC0415
 
-    return BlockedDomainStore(database, BlockedDomains(settings.blocked_domains))
+    return BlockedDomainStore(database, BlockedDomains(settings.blocked_domains, in_database=None))
 
 
 def open_delayed_clicks(database: "Database") -> "DelayedClicks":

@@ -201,6 +201,7 @@ class Services:
             stack.push_async_callback(self.resolver.stop)
             stack.push_async_callback(self.links.stop)
             await _wait_for("links", stores.links.ping)
+            await _wait_for("links", stores.blocked_domains.reload)
             await warn_about_unused_links(self._settings, stores.links)
             if stores.analytics is not None:
                 stack.push_async_callback(stores.analytics.close)

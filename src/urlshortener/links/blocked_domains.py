@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 
-from urlshortener.errors import InvalidUrl
+from urlshortener.errors import InvalidUrl, StoreUnavailable
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
 from urlshortener.telemetry import LOG
@@ -20,20 +20,25 @@ _ADDRESS = re.compile(r"[0-9.]+|[0-9a-f]*:[0-9a-f:]*")
 class BlockedDomains:
     """The domains in a file, and those that admins have blocked. Their subdomains are blocked too.
 
-    The file has one domain in a line. Common blocklists can be used: `#` begins a comment, and there may be an IP
+    The file has one domain per line. Common blocklists can be used: `#` begins a comment, and there may be an IP
     address before the domain, as in /etc/hosts. Other lines are ignored.
     """
 
-    def __init__(self, path: Path | None = None) -> None:
+    def __init__(self, path: Path | None = None, *, in_database: frozenset[str] | None = frozenset()) -> None:
         """Read the file, like `reload`. The path is optional."""
         self._path = path
         self._state: tuple[int, int, int] | str | None = None  # the version of the file, or why it cannot be read
         self.in_file: frozenset[str] = frozenset()
-        self.in_database: frozenset[str] = frozenset()  # BlockedDomainStore keeps this up to date
+        self.in_database = in_database  # BlockedDomainStore updates it; None until it is first read
         self.reload()
 
     def check(self, url: str) -> str:
-        """Return the URL, which must be normalised. Raises InvalidUrl if its domain is blocked."""
+        """Return the URL, which must be normalised. Raises InvalidUrl if its domain is blocked.
+
+        Raises StoreUnavailable until the domains in the database are known.
+        """
+        if self.in_database is None:
+            raise StoreUnavailable(Message("The service is starting. Try again in a moment."))
         if (self.in_file or self.in_database) and self.find(domain := domain_of(url)):
             raise InvalidUrl(
                 Message("Links to %(domain)s are not allowed, because the domain is blocked.", domain=domain)
@@ -41,8 +46,8 @@ class BlockedDomains:
         return url
 
     def find(self, domain: str) -> str:
-        """Return the entry that blocks a normalised domain: the domain itself, a parent domain, or an empty string."""
-        while domain and domain not in self.in_file and domain not in self.in_database:
+        """Return the normalised domain or its nearest parent if it is blocked, or else an empty string."""
+        while domain and domain not in self.in_file and domain not in (self.in_database or ()):
             domain = domain.partition(".")[2]
         return domain
 

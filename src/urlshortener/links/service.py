@@ -37,7 +37,7 @@ from urlshortener.links.selection import (
     PageCursor,
 )
 from urlshortener.links.tags import TagSummary, normalise_tag
-from urlshortener.links.target_url import DEFAULT_SCHEMES
+from urlshortener.links.target_url import DEFAULT_SCHEMES, normalise_domain
 from urlshortener.links.validation import REUSE_FIELDS, LinkValidator, NewLink, check_order
 from urlshortener.links.writer import LinkWriter
 from urlshortener.messages import Message
@@ -75,7 +75,8 @@ class LinkService:
         self._resolver = resolver
         self._writer = LinkWriter(repository, resolver.cache)
         self._now = now
-        self._validator = LinkValidator(random_code, allowed_schemes, blocked_domains or BlockedDomains())
+        self._blocked_domains = blocked_domains or BlockedDomains()
+        self._validator = LinkValidator(random_code, allowed_schemes, self._blocked_domains)
 
     async def stop(self) -> None:
         """Wait for writes in progress, but at most a few seconds."""
@@ -222,6 +223,10 @@ class LinkService:
         except InvalidRequest:
             return False
         return True
+
+    def is_blocked(self, domain: str) -> bool:
+        """Return whether new links to a domain are rejected. Raises InvalidUrl if it is not a domain."""
+        return bool(self._blocked_domains.find(normalise_domain(domain)))
 
     async def delete(self, principal: Principal, code: str, *, version: int | None = None) -> None:
         """Delete a link. Its code is never reused. Raises NotFound."""

@@ -53,6 +53,18 @@ async def test_the_list_leads_to_blocking_a_domain_and_then_to_disabling_its_lin
     assert {*await found(browser, state="disabled")} == {"bad", "worse"}
     result = text_of(await browser.get(page.url))
     assert "All links that lead there are disabled." in result and "Disable the existing" not in result
+    assert follow(await browser.get("/ui?domain=evil.example"), "This domain is blocked")
+
+    unblocked = await submit(browser, unblock="evil.example")
+    assert follow(unblocked, "Show the disabled links") == "/ui?domain=evil.example&state=disabled"
+
+
+async def test_the_parent_of_a_blocked_subdomain_is_suggested_but_not_blocked(browser: httpx.AsyncClient) -> None:
+    page = await submit(browser, domain="www.evil.example")
+    form = await browser.get(follow(page, "Block evil.example and all its subdomains…"))
+    assert "evil.example is not blocked." in text_of(form) and 'value="evil.example"' in form.text
+    for domain in ("evil.example", "www.evil.example", "203.0.113.9"):
+        assert "all its subdomains…" not in (await submit(browser, domain=domain)).text
 
 
 @pytest.mark.parametrize(
@@ -60,9 +72,8 @@ async def test_the_list_leads_to_blocking_a_domain_and_then_to_disabling_its_lin
     [
         (" Evil.Example. ", "evil.example"),
         ("*.evil.example", "evil.example"),
-        ("http://www.evil.example:8080/login?next=https://good.example/", "evil.example"),
-        ("shop.evil.example/cart", "shop.evil.example"),
-        ("www.example", "www.example"),
+        ("http://www.evil.example:8080/login?next=https://good.example/", "www.evil.example"),
+        ("shop.evil.example/cart?next=https://good.example/", "shop.evil.example"),
         ("bücher.example", "xn--bcher-kva.example"),
         ("203.0.113.9", "203.0.113.9"),
     ],

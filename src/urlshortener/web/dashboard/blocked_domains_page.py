@@ -64,18 +64,21 @@ class BlockedDomainsPage:
         typed: str = "",
         error: InvalidRequest | None = None,
     ) -> Response:
-        await self._store.reload()  # another replica may have made a change
-        start, entry = page_start(request, "start"), self._store.current.find(domain)
+        await self._store.reload()  # this also applies the preceding change
+        start, blocking_domain = page_start(request, "start"), self._store.current.find(domain)
         listed = await self._store.list(principal, _DOMAINS_ON_A_PAGE + 1, start)
-        link_count = await self._count_links(principal, LinkFilter(domain=domain)) if entry else None
+        link_count = await self._count_links(principal, LinkFilter(domain=domain)) if domain else 0
+        disabled = LinkFilter(domain=domain, state=DISABLED)
         return await render(
             "blocked_domains.html",
             domain=domain,
-            entry=entry,
-            is_in_file=entry in self._store.current.in_file,
+            blocking_domain=blocking_domain,
+            parent=_parent_of(domain) if not self._store.current.find(_parent_of(domain)) else "",
+            is_in_file=blocking_domain in self._store.current.in_file,
             link_count=link_count,
-            disabled_count=link_count and await self._count_links(principal, LinkFilter(domain=domain, state=DISABLED)),
-            typed=typed if entry or not domain else domain,
+            disabled_count=await self._count_links(principal, disabled) if link_count != 0 else 0,
+            max_count=_MAX_COUNTED_LINKS,
+            typed=typed if blocking_domain or not domain else domain,
             errors={"domain": error_message(error)} if error else {},
             listed=listed[:_DOMAINS_ON_A_PAGE],
             start=start,
@@ -86,15 +89,14 @@ class BlockedDomainsPage:
         )
 
     async def _count_links(self, principal: Principal, selection: LinkFilter) -> int | None:
-        """Return None if there are too many links, or if they cannot be counted at the moment."""
+        """Return at most _MAX_COUNTED_LINKS, or None if the links cannot be counted at the moment."""
         with suppress(Unavailable):
-            count = await self._links.count(principal, selection, _MAX_COUNTED_LINKS + 1)
-            return count if count <= _MAX_COUNTED_LINKS else None
+            return await self._links.count(principal, selection, _MAX_COUNTED_LINKS)
         return None
 
 
 def _domain_to_block(text: str, own_hosts: OwnHosts) -> str:
-    """Like `_domain_in`, but without `www.`, so that the whole site is blocked. A short link is rejected."""
+    """Like `_domain_in`, but reject a short link."""
     domain = _domain_in(text)
     try:
         own_hosts.check(normalise_url(_as_url(text)))
@@ -102,7 +104,7 @@ def _domain_to_block(text: str, own_hosts: OwnHosts) -> str:
         raise InvalidUrl(
             Message("This is the address of this service. Enter the target of the link instead.")
         ) from None
-    return domain.removeprefix("www.") if domain.count(".") > 1 else domain
+    return domain
 
 
 def _domain_in(text: str) -> str:
@@ -114,4 +116,11 @@ def _domain_in(text: str) -> str:
 
 
 def _as_url(text: str) -> str:
-    return text if "://" in text else "https://" + text.removeprefix("*").removeprefix(".")
+    has_scheme = text.lower().startswith(("http://", "https://"))
+    return text if has_scheme else "https://" + text.removeprefix("*").removeprefix(".")
+
+
+def _parent_of(domain: str) -> str:
+    """Return `b.example` for `a.b.example`, and an empty string for `b.example` or an IP address."""
+    parent = domain.partition(".")[2]
+    return parent if "." in parent and not parent.replace(".", "").isdigit() else ""
