@@ -88,6 +88,14 @@ def quarter_hours(record: DayRecord, day: int, *, with_bots: bool = True) -> dic
     return counts
 
 
+def sum_of_quarter_hours(record: DayRecord) -> DayRecord:
+    """The totals CLICKS and BOTS of a day, for a record that has only quarter-hours."""
+    return {
+        CLICKS: sum(record[key] for key in record.keys() & _QUARTER_HOURS.keys()),
+        BOTS: sum(record[key] for key in record.keys() & _QUARTER_HOURS_OF_BOTS.keys()),
+    }
+
+
 def only_quarter_hours(record: DayRecord) -> DayRecord:
     return {key: number for key, number in record.items() if key[0] >= _QUARTER_HOUR}
 

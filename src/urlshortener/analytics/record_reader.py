@@ -85,17 +85,23 @@ class RecordReader:
 
     async def clicks_in_part_of_day(self, codes: Collection[str], day: int, wanted: range) -> Counter[str]:
         """Return the clicks by people in some quarter-hours of a day, by code."""
-        found = await self._repository.records_by_day(codes, day, day)
-        archived: Mapping[str, Sequence[tuple[int, DayRecord]]] = {}
-        # Read the archive last, because days are moved from the repository to it.
-        if may_be_archived(day, day_number(self._calendar.today)):
-            archived = await self._archive.find_quarter_hours(codes, day, day)
         clicks = Counter[str]()
-        for code in codes:
-            for _, record in _combine(found.get(code, {}), archived.get(code, [])):
+        for code, records in (await self.records_with_quarter_hours(codes, day, day)).items():
+            for _, record in records:
                 counts = quarter_hours(record, day, with_bots=False)
                 clicks[code] = sum(count for quarter_hour, count in counts.items() if quarter_hour in wanted)
         return clicks
+
+    async def records_with_quarter_hours(
+        self, codes: Collection[str], first: int, last: int
+    ) -> Mapping[str, Sequence[tuple[int, DayRecord]]]:
+        """Return (day, record) pairs by code, from `first` to `last` inclusive. They may lack all other numbers."""
+        found = await self._repository.records_by_day(codes, first, last)
+        archived: Mapping[str, Sequence[tuple[int, DayRecord]]] = {}
+        # Read the archive last, because days are moved from the repository to it.
+        if may_be_archived(first, day_number(self._calendar.today)):
+            archived = await self._archive.find_quarter_hours(codes, first, last)
+        return {code: _combine(found.get(code, {}), archived.get(code, [])) for code in codes}
 
     async def _single_days(self, code: str, first: int, last: int) -> Mapping[int, DayRecord]:
         """Return the records of a link by day, with quarter-hours."""

@@ -23,6 +23,7 @@ from urlshortener.analytics.day_record import (
     DayRecord,
     clicks_by_people,
     in_space,
+    sum_of_quarter_hours,
 )
 from urlshortener.analytics.link_groups import LinkGroup, LinkGroups
 from urlshortener.analytics.link_spaces import LinkSpaces
@@ -281,6 +282,22 @@ class AnalyticsService:
         included.
         """
         return await self._reader.records_without_legacy_clicks(codes, self.calendar.period(self.calendar.first_day))
+
+    async def all_daily_totals(self, codes: Sequence[str]) -> Mapping[str, Sequence[tuple[int, DayRecord]]]:
+        """Like `all_records`, but only for single days, including those of merged months that still have quarter-hours.
+
+        The records of those days have only clicks and bots.
+        """
+        first, first_single = day_number(self.calendar.first_series_day), day_number(self.calendar.first_single_day)
+        found = await self._reader.records_without_legacy_clicks(
+            codes, self.calendar.period(self.calendar.first_single_day)
+        )
+        if first >= first_single:
+            return found
+        older = await self._reader.records_with_quarter_hours(codes, first, first_single - 1)
+        return {
+            code: [*((day, sum_of_quarter_hours(each)) for day, each in older[code]), *found[code]] for code in codes
+        }
 
     async def _top_codes(self, period: Period) -> Sequence[str]:
         """Return the most clicked codes. A large ranking is cached, because open pages request it every few seconds."""

@@ -5,8 +5,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from functools import partial
 from typing import TypeVar
 
+from starlette.concurrency import iterate_in_threadpool
 from starlette.responses import Response, StreamingResponse
-from starlette.types import Send
+from starlette.types import Receive, Scope, Send
 
 from urlshortener.backoff import Backoff
 from urlshortener.errors import Unavailable
@@ -99,6 +100,11 @@ class StreamedDownload(StreamingResponse):
 
     The server then closes the connection, so that clients report a failed download.
     """
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["method"] == "HEAD":  # the server would discard the content
+            self.body_iterator = iterate_in_threadpool(())
+        await super().__call__(scope, receive, send)
 
     async def stream_response(self, send: Send) -> None:
         try:

@@ -1,7 +1,6 @@
 """Writes CSV tables as a ZIP file while it is being sent, without keeping it in memory or on disk."""
 
 import asyncio
-import io
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
@@ -25,15 +24,21 @@ class Table:
     batches: AsyncIterator[Rows]  # each has at most a few thousand rows
 
 
-class _Output(io.RawIOBase):
+class _Output:
     """Collects what ZipFile writes. It cannot seek, so ZipFile writes the size of each file after its content."""
 
     def __init__(self) -> None:
         self._parts: list[bytes] = []
 
-    def write(self, data: bytes) -> int:  # type: ignore[override]
+    def write(self, data: bytes, /) -> int:
         self._parts.append(data)
         return len(data)
+
+    def flush(self) -> None:
+        pass
+
+    def close(self) -> None:
+        pass
 
     def take(self) -> bytes:
         parts, self._parts = self._parts, []
@@ -41,7 +46,7 @@ class _Output(io.RawIOBase):
 
 
 async def zip_stream(texts: Mapping[str, str], tables: Iterable[Table], now: datetime) -> AsyncGenerator[bytes, None]:
-    """Yield the parts of a ZIP file. `texts` are further files, by name.
+    """Yield the parts of a ZIP file. `texts` are additional files, by name.
 
     If a table raises an exception, the end of the ZIP file is missing, so it cannot be mistaken for a complete one.
     """

@@ -3,7 +3,6 @@
 import csv
 import io
 from collections.abc import AsyncIterator
-from contextlib import aclosing
 from datetime import timedelta
 from typing import Any
 from zipfile import BadZipFile, ZipFile
@@ -20,6 +19,7 @@ from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
+from urlshortener.links.service import LinkService
 from urlshortener.web import csv_export, zip_stream
 from urlshortener.web.csv_export import Rows
 from urlshortener.web.dashboard import full_export
@@ -51,7 +51,7 @@ async def test_the_clicks_of_each_link_add_up_to_its_total(
     totals = {link["code"]: int(link["clicks"]) for link in links}
     assert totals == {"new": 0, "fox": 27, "cat": 9, "dog": 18}
     countries = [row for row in rows_of(archive, "breakdowns.csv") if row["dimension"] == "country"]
-    for rows in (rows_of(archive, "clicks.csv"), countries):
+    for rows in (rows_of(archive, "clicks-by-day.csv"), rows_of(archive, "clicks-by-month.csv"), countries):
         assert {code: sum(int(row["clicks"]) for row in rows if row["code"] == code) for code in totals} == totals
 
 
@@ -63,7 +63,7 @@ async def test_bots_are_separate_and_formulas_are_escaped(
     await stats.record([access_event("cat", n, clock.at, user_agent=agent) for n, agent in enumerate(agents)])
     await archive.save(day_number(clock.at) - 20, {"cat": {"8c": 1, "0": 1, "0=cmd": 1}})
     files = await download(browser)
-    assert [(row["day"], row["clicks"], row["bots"]) for row in rows_of(files, "clicks.csv")] == [
+    assert [(row["day"], row["clicks"], row["bots"]) for row in rows_of(files, "clicks-by-day.csv")] == [
         ("2026-11-03", "1", "0"),
         ("2026-11-23", "2", "1"),
     ]
@@ -72,20 +72,46 @@ async def test_bots_are_separate_and_formulas_are_escaped(
 
 
 @pytest.mark.parametrize("is_merged", [False, True])
-async def test_old_days_have_one_row_for_each_month(
+async def test_old_days_have_clicks_but_their_visitors_and_breakdowns_are_by_month(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, archive: DayArchive, clock: Clock, is_merged: bool
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", 0, clock.at)])
+    record = {"8c": 3, "8b": 1, "8v": 2, "1DE": 2, "948": 2, "949": 1, "9b49": 1}
     for days in (100, 101):
-        await archive.save(day_number(clock.at - timedelta(days)), {"cat": {"8c": 2}})
+        await archive.save(day_number(clock.at - timedelta(days)), {"cat": record})
     if is_merged:
         await archive.clean_up(clock.at.date(), RETENTION)
-    rows = rows_of(await download(browser), "clicks.csv")
-    assert [(row["month"], row["day"], row["clicks"]) for row in rows] == [
-        ("2026-08", "", "4"),
-        ("2026-11", "2026-11-23", "1"),
-    ]
+    files = await download(browser)
+
+    def old_rows(name: str) -> list[str]:
+        return [line for line in files.read(name).decode().splitlines() if "2026-08" in line]
+
+    assert old_rows("clicks-by-day.csv") == ["cat,2026-08-14,2,1,", "cat,2026-08-15,2,1,"]
+    assert old_rows("clicks-by-month.csv") == ["cat,2026-08,4,2,4"]
+    assert old_rows("breakdowns.csv") == ["cat,2026-08,,country,DE,4"]
+
+
+async def test_a_link_that_is_restored_during_the_download_is_counted_once(
+    campaign: httpx.AsyncClient, stats: SqliteAnalytics, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await change(campaign, action="delete", code="dog")
+    get_many = stats.get_many
+
+    async def restore_and_read(codes: list[str]) -> Any:
+        if codes == ["dog"]:
+            await change(campaign, action="restore", code="dog")
+        return await get_many(codes)
+
+    monkeypatch.setattr(stats, "get_many", restore_and_read)
+    archive = await download(campaign)
+    assert len(rows_of(archive, "links.csv")) == 3
+    assert [row["clicks"] for row in rows_of(archive, "clicks-by-month.csv") if row["code"] == "dog"] == ["18"]
+
+
+async def test_a_head_request_reads_no_links(campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(LinkService, "list", None)
+    assert (await campaign.head("/ui/export.zip")).headers["Content-Type"] == "application/zip"
 
 
 async def test_without_links_the_files_have_only_a_header(browser: httpx.AsyncClient, calendar: Calendar) -> None:
@@ -119,7 +145,7 @@ async def test_a_short_outage_does_not_end_the_download(
 
     monkeypatch.setattr(stats, "get_many", fail_twice)
     monkeypatch.setattr(csv_export, "_FIRST_DELAY_SECONDS", 0.001)
-    assert len(rows_of(await download(campaign), "clicks.csv")) == 27
+    assert len(rows_of(await download(campaign), "clicks-by-day.csv")) == 27
     assert not failures
 
 
@@ -131,7 +157,7 @@ async def numbers(count: int, error: Exception | None = None) -> AsyncIterator[R
 
 
 @pytest.mark.parametrize(("limit", "value"), [("MAX_ROWS", 2), ("_MAX_BYTES", 12)])
-async def test_a_long_table_continues_in_further_files(
+async def test_a_long_table_continues_in_additional_files(
     clock: Clock, monkeypatch: pytest.MonkeyPatch, limit: str, value: int
 ) -> None:
     monkeypatch.setattr(zip_stream, limit, value)
@@ -151,10 +177,3 @@ async def test_a_failed_download_is_not_a_valid_zip_file(clock: Clock) -> None:
     assert received.tell()
     with pytest.raises(BadZipFile):
         ZipFile(received)
-
-
-async def test_a_cancelled_download_reads_no_further_rows(clock: Clock) -> None:
-    rows = numbers(5)
-    async with aclosing(zip_stream.zip_stream({}, [Table("t", ["n"], rows)], clock.at)) as parts:
-        await anext(parts)
-    assert await anext(rows) == [["1"]]

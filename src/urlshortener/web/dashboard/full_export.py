@@ -1,7 +1,7 @@
-"""Sends all links and all their stored clicks as one ZIP file."""
+"""Sends all links and their stored clicks as one ZIP file."""
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from datetime import date
 from functools import partial
 
@@ -23,29 +23,34 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.zip_stream import MAX_ROWS, Table, zip_stream
 
 _LINKS_PER_STEP = 10  # a link can have a hundred records of 5 kB each
+_TOTALS = ("clicks", "bots", "visitors_with_bots")
 
 _README = """\
 Links and clicks of {origin}, exported on {now:%Y-%m-%d} at {now:%H:%M} ({zone}).
 
-links.csv          All links, with their settings and total clicks. This file can be imported again.
-deleted-links.csv  Deleted links that can still be restored.
-clicks.csv         The clicks, bots and visitors of each link, by day.
-breakdowns.csv     The clicks of each link by day, and by source, country, city, browser, system and device.
+links.csv            All links, with their settings and total clicks. The active ones can be imported again.
+deleted-links.csv    Deleted links that can still be restored.
+clicks-by-day.csv    The clicks of each link by day, since {first_day_with_clicks}.
+clicks-by-month.csv  The clicks of each link by month, since {first_day}.
+breakdowns.csv       The clicks of each link by source, country, city, browser, system and device, since {first_day}.
 
-- "clicks" are clicks by people. Bots are counted separately. "visitors" counts each visitor once a day, including bots.
-- Days begin at midnight in {zone}. Times in the files of links are in UTC.
-- Days before {first_single_day} are only stored by month. Their rows have a month, but no day.
-- Clicks before {first_day} are only included in the total of their link.
-- In breakdowns.csv, each click appears once for every dimension. Filter by one dimension before you add them up.
-  Clicks from an unknown city have no row for the city. Rare values may be combined as "other".
-- The files are written one after another, so a later one can include more of today's clicks.
-- A table with more than {max_rows:,} rows continues in further files, such as clicks-2.csv.
+- "clicks" are clicks by people. Bots are counted separately. "visitors_with_bots" counts each visitor once a day.
+- Before {first_single_day}, breakdowns and visitors are only stored by month. Those breakdowns have no day.
+- In breakdowns.csv, each click by a person appears once for every dimension. Filter by one dimension before you add
+  them up. Clicks from an unknown city have no row for the city. Rare values may be combined as "other".
+- The dimension "source" is called "Referrer" on the pages. It is not the utm_source of the link.
+- Days begin at midnight in {zone}. Times in links.csv and deleted-links.csv are in UTC.
+- The files are written one after another, so a later one can include more of today's clicks. If a link is deleted
+  during the download, it may be missing. If it is restored, it may be in both links.csv and deleted-links.csv.
+- A table with more than {max_rows:,} rows continues in additional files, such as breakdowns-2.csv.
 - This is not a backup: it has no history, people or API keys, and clicks cannot be imported.
 """
 
+_Records = Sequence[tuple[int, DayRecord]]  # (day, record) pairs of one link
+
 
 class FullExport:
-    """Downloads everything that the pages show about links and their clicks."""
+    """Downloads all links with their clicks and breakdowns."""
 
     def __init__(self, links: LinkService, analytics: AnalyticsService, public_url: PublicUrl) -> None:
         self._links = links
@@ -53,7 +58,7 @@ class FullExport:
         self._public_url = public_url
 
     async def download(self, request: Request, principal: Principal) -> Response:
-        """Send the ZIP file. If a database becomes unavailable for long, the download fails."""
+        """Send the ZIP file. If a database stays unavailable, the download fails."""
         await self._analytics.all_records([ALL_LINKS])  # an error can only be shown before the response begins
         origin, calendar = self._public_url.of(request.scope), self._analytics.calendar
         now = calendar.now().astimezone(calendar.zone)
@@ -62,6 +67,7 @@ class FullExport:
             now=now,
             zone=calendar.zone,
             first_single_day=calendar.first_single_day,
+            first_day_with_clicks=min(calendar.first_single_day, calendar.first_series_day),
             first_day=calendar.first_day,
             max_rows=MAX_ROWS,
         )
@@ -72,22 +78,27 @@ class FullExport:
 
 
 class _Tables:
-    """The tables of one export. Those with links must be read first, because they collect the codes with clicks."""
+    """The tables of one export. They must be read in order, because the first ones collect the codes with clicks."""
 
     def __init__(self, links: LinkService, analytics: AnalyticsService, principal: Principal, origin: str) -> None:
         self._links = links
         self._analytics = analytics
         self._principal = principal
         self._origin = origin
-        self._clicked: list[str] = []  # one text for each page, with a code in each line; this saves memory
+        self._clicked: list[str] = []  # one newline-separated string of codes per page, to save memory
+        self._deleted: set[str] = set()  # so that the clicks of a link that is restored meanwhile appear only once
 
     def in_order(self) -> Sequence[Table]:
-        link_and_date = ("code", "month", "day")
+        analytics = self._analytics
+        by_day = self._click_rows(analytics.all_daily_totals, _totals_by_day)
+        by_month = self._click_rows(analytics.all_records, _totals_by_month)
+        breakdowns = self._click_rows(analytics.all_records, partial(_breakdowns, analytics.calendar.first_single_day))
         return (
-            Table("links", EXPORTED_COLUMNS, self._link_rows(ALL)),
             Table("deleted-links", EXPORTED_COLUMNS, self._link_rows(LinkFilter(state=DELETED))),
-            Table("clicks", (*link_and_date, "clicks", "bots", "visitors"), self._day_rows(_totals)),
-            Table("breakdowns", (*link_and_date, "dimension", "value", "clicks"), self._day_rows(_values)),
+            Table("links", EXPORTED_COLUMNS, self._link_rows(ALL)),
+            Table("clicks-by-day", ("code", "day", *_TOTALS), by_day),
+            Table("clicks-by-month", ("code", "month", *_TOTALS), by_month),
+            Table("breakdowns", ("code", "month", "day", "dimension", "value", "clicks"), breakdowns),
         )
 
     async def _link_rows(self, selection: LinkFilter) -> AsyncIterator[Rows]:
@@ -95,37 +106,58 @@ class _Tables:
         while True:
             page = await read_with_retries(partial(self._links.list, self._principal, LINKS_PER_PAGE, after, selection))
             stats = await read_with_retries(partial(self._analytics.get_many, [link.code for link in page.links]))
-            self._clicked.append("\n".join(link.code for link in page.links if link.code in stats))
+            clicked = [link for link in page.links if link.code in stats and link.code not in self._deleted]
+            self._clicked.append("\n".join(link.code for link in clicked))
+            self._deleted.update(link.code for link in clicked if link.is_deleted)
             async for rows in link_rows(page.links, self._origin, click_totals(stats)):
                 yield rows
             if (after := page.next) is None:
                 return
 
-    async def _day_rows(self, cells_of: Callable[[DayRecord], Rows]) -> AsyncIterator[Rows]:
-        """Yield the rows of each record. `cells_of` returns them without the code and the date."""
-        first_single_day = self._analytics.calendar.first_single_day
+    async def _click_rows(
+        self,
+        read: Callable[[Sequence[str]], Awaitable[Mapping[str, _Records]]],
+        batches_of: Callable[[_Records], Iterable[Rows]],
+    ) -> AsyncIterator[Rows]:
+        """Yield the rows of all links with clicks. `batches_of` yields those of one link, without its code."""
         for codes in map(str.splitlines, self._clicked):
             for start in range(0, len(codes), _LINKS_PER_STEP):
-                step = codes[start : start + _LINKS_PER_STEP]
-                for code, records in (await read_with_retries(partial(self._analytics.all_records, step))).items():
-                    for dates, record in _by_date(records, first_single_day):
-                        yield [(escape_formula(code), *dates, *cells) for cells in cells_of(record)]
+                found = await read_with_retries(partial(read, codes[start : start + _LINKS_PER_STEP]))
+                for code, records in found.items():
+                    cell = escape_formula(code)
+                    for rows in batches_of(records):
+                        yield [(cell, *row) for row in rows]
 
 
-def _by_date(
-    records: Sequence[tuple[int, DayRecord]], first_single_day: date
-) -> Sequence[tuple[tuple[str, str], DayRecord]]:
-    """Return each record with its month and day, in order. Older days are added up, even if they are not merged yet."""
-    sums = defaultdict[tuple[str, str], dict[str, int]](dict)
-    for number, record in records:
-        day = date_of(number)
-        add_numbers(sums[f"{day:%Y-%m}", str(day) if day >= first_single_day else ""], record)
-    return sorted(sums.items())
+def _totals_by_day(records: _Records) -> Iterable[Rows]:
+    yield [(*dates, *_totals(record)) for dates, record in _add_up(records, lambda day: (str(day),))]
 
 
-def _totals(record: DayRecord) -> Rows:
-    return [[str(count) for count in (clicks_by_people(record), record.get(BOTS, 0), record.get(VISITORS, 0))]]
+def _totals_by_month(records: _Records) -> Iterable[Rows]:
+    yield [(*dates, *_totals(record)) for dates, record in _add_up(records, lambda day: (f"{day:%Y-%m}",))]
 
 
-def _values(record: DayRecord) -> Rows:
-    return [(dimension, escape_formula(value), str(clicks)) for dimension, value, clicks in sorted(values_in(record))]
+def _breakdowns(first_single_day: date, records: _Records) -> Iterable[Rows]:
+    """Older days are added up by month, even if they have not been merged yet."""
+    for dates, record in _add_up(records, lambda day: (f"{day:%Y-%m}", str(day) if day >= first_single_day else "")):
+        values = sorted(values_in(record))
+        yield [(*dates, dimension, escape_formula(value), str(clicks)) for dimension, value, clicks in values]
+
+
+def _add_up(
+    records: _Records, cells_of: Callable[[date], tuple[str, ...]]
+) -> Iterable[tuple[tuple[str, ...], DayRecord]]:
+    """Add up the records whose days have the same cells. Yield the cells and the sum of each group, in order."""
+    groups = defaultdict[tuple[str, ...], list[DayRecord]](list)
+    for day, record in records:
+        groups[cells_of(date_of(day))].append(record)
+    for cells in sorted(groups):
+        total: dict[str, int] = {}
+        for record in groups[cells]:
+            add_numbers(total, record)
+        yield cells, total
+
+
+def _totals(record: DayRecord) -> Sequence[str]:
+    """Return the cells of _TOTALS. The visitors are empty if they are not known."""
+    return str(clicks_by_people(record)), str(record.get(BOTS, 0)), str(record.get(VISITORS, ""))
