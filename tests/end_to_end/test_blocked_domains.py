@@ -33,7 +33,7 @@ def test_an_admin_blocks_a_domain_and_disables_its_links(chromium: Browser, syst
         wait_until(lambda: is_rejected(system), "shortener-service knows the domain", 3 * RELOAD_SECONDS, 0.5)
 
         page.get_by_role("button", name="Disable the existing links").click()
-        expect(page.get_by_text("This changes the links on every page")).to_be_visible()
+        expect(page.get_by_text("This changes all links that match")).to_be_visible()
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_text("Disabled").first).to_be_visible()
     wait_until(lambda: httpx.head(f"{system.shortener}/{code}").status_code == 410, "the link is disabled", 10)

@@ -206,6 +206,10 @@ async def test_all_links_to_the_domain_of_a_link_are_disabled(browser: httpx.Asy
     assert "Disabled 2 links." in result and "Block this domain" in result
     assert {*await found(browser, state="disabled")} == {"bad", "bad2"}
 
+    await shorten(browser, "https://shop.evil.example/3")
+    again = await change(browser, "/ui/change?domain=shop.evil.example", action="disable", all="yes")
+    assert "2 of them are already disabled." in text_of(again) and "already" not in text_of(confirmation)
+
 
 @pytest.mark.parametrize(("name", "is_merged"), [("spring", False), ("Pets", True)])
 async def test_renaming_warns_of_a_merge_only_if_the_new_tag_exists(

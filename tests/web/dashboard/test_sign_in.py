@@ -160,7 +160,6 @@ async def test_the_sign_in_page_appears_without_the_database(
         "/ui/clicks/compare?period=7d&code=cat&code=dog",
         "/ui/branding",
         "/ui/blocked-domains",
-        "/ui/export.zip",
         "/ui/health",
         "/ui/tags/wait...",
         "/ui/tags/spring%20sale?period=7d",

@@ -31,7 +31,7 @@ INVITATION = "/ui/invitation"
 
 # Without spaces, control characters and backslashes.
 _OWN_PAGE = re.compile(
-    r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|branding|health|qr-codes)|\?)"
+    r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|blocked-domains|branding|health|qr-codes)|\?)"
     r"[!-\[\]-~]{0,2000}"
 )
 _NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the API key.")

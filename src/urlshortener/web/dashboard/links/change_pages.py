@@ -15,7 +15,7 @@ from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.selection import ALL, DELETED, LinkFilter
+from urlshortener.links.selection import ALL, DELETED, DISABLED, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import normalise_tag, normalise_tags, split_tags
 from urlshortener.messages import Message
@@ -289,7 +289,11 @@ class ChangePages:
         """Ask whether to change all these links."""
         is_rename, back_url = form["action"] == "rename_tag", _back_url(view, form)
         merges_tags = is_rename and await self._links.count(principal, LinkFilter(tag=form["tag"]), 1) > 0
-        response = await _step("confirm_change.html", view, form, total, {}, back_url=back_url, merges_tags=merges_tags)
+        values = {"back_url": back_url, "merges_tags": merges_tags, "already_disabled": 0}
+        if form["action"] == "disable" and not view.state:
+            disabled = dataclasses.replace(view.selection, state=DISABLED)
+            values["already_disabled"] = await self._links.count(principal, disabled)
+        response = await _step("confirm_change.html", view, form, total, {}, **values)
         response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
         return response
 
