@@ -109,7 +109,6 @@ class Services:
             "revoked keys": stores.api_keys.forget_revoked_regularly,
             "sessions": stores.sessions.last_uses.save_regularly,
             "brand": stores.brands.reload_regularly,
-            "blocked domains": stores.blocked_domains.reload_regularly,
             "file of blocked domains": stores.blocked_domains.current.reload_regularly,
         }
         self.resolver = _resolver(stores, settings)
@@ -202,6 +201,9 @@ class Services:
             stack.push_async_callback(self.links.stop)
             await _wait_for("links", stores.links.ping)
             await _wait_for("links", stores.blocked_domains.reload)
+            # This task starts first, because links can be created even if the analytics store is still unavailable.
+            reloading = asyncio.create_task(stores.blocked_domains.reload_regularly(), name="blocked domains")
+            stack.push_async_callback(_cancel, [reloading])
             await warn_about_unused_links(self._settings, stores.links)
             if stores.analytics is not None:
                 stack.push_async_callback(stores.analytics.close)
@@ -211,7 +213,7 @@ class Services:
             if stores.spool is not None:
                 stack.callback(stores.spool.close)
             stack.push_async_callback(_cancel, tasks)
-            yield tasks
+            yield [reloading, *tasks]
             if stores.spool is not None:
                 await _flush(stores.spool)
 

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from urlshortener.errors import InvalidUrl, StoreUnavailable
+from urlshortener.links.link import Link
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
 from urlshortener.telemetry import LOG
@@ -44,6 +45,19 @@ class BlockedDomains:
                 Message("Links to %(domain)s are not allowed, because the domain is blocked.", domain=domain)
             )
         return url
+
+    def check_active(self, link: Link) -> None:
+        """Like `check`, for both URLs of a link that is being enabled or restored. A disabled link is accepted."""
+        for url in filter(None, (link.target, link.expired_url) if link.enabled else ()):
+            try:
+                self.check(url)
+            except InvalidUrl:
+                detail = Message(
+                    "/%(code)s cannot be enabled or restored, because it leads to the blocked domain %(domain)s.",
+                    code=link.code,
+                    domain=domain_of(url),
+                )
+                raise InvalidUrl(detail, "enabled") from None
 
     def find(self, domain: str) -> str:
         """Return the normalised domain or its nearest parent if it is blocked, or else an empty string."""

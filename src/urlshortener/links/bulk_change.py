@@ -1,7 +1,7 @@
 """A change of many links."""
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -33,6 +33,7 @@ class BulkChange:
     delete: bool = False
     restore: bool = False  # undoes a deletion; all other changes skip deleted links
     only_tagged: str | None = None  # links without this tag are not changed
+    check_active: Callable[[Link], None] | None = None  # may reject a link that is being enabled or restored
 
     def affects(self, link: Link) -> bool:
         return self.only_tagged is None or self.only_tagged in link.tags
@@ -60,7 +61,7 @@ class BulkChange:
             raise InvalidBody(detail, "url") from None
 
     def apply(self, link: Link, now: datetime) -> Link:
-        """Return the changed link. Raises InvalidBody if the result is not valid."""
+        """Return the changed link. Raises InvalidBody or InvalidUrl if the result is not valid."""
         tags = {*link.tags}.difference(self.remove_tags).union(self.add_tags)
         if len(tags) > max(MAX_TAGS, len(link.tags)):
             raise InvalidBody(
@@ -77,7 +78,7 @@ class BulkChange:
                 Message("%(code)s would end before it starts. This request changed nothing.", code=link.code),
                 "expires_at",
             )
-        return dataclasses.replace(
+        changed = dataclasses.replace(
             link,
             target=self.new_target_of(link),
             enabled=link.enabled if isinstance(self.enabled, Unchanged) else self.enabled,
@@ -88,6 +89,9 @@ class BulkChange:
             updated_at=max(link.updated_at, now),
             version=link.version + 1,
         )
+        if self.check_active and (self.restore or self.enabled is True):
+            self.check_active(changed)
+        return changed
 
 
 @dataclass(frozen=True, slots=True)

@@ -207,6 +207,8 @@ class LinkService:
             raise InvalidBody(Message("The body must contain at least one field."))
         change = self._validator.check_change(change, own_hosts, now)
         await self._check_new_order(principal, code, change)
+        if change.enabled is True:
+            await self._check_not_blocked(principal, code, change, is_deleted=False)
         link = None
         if is_link_key(code):
             link = await self._writer.change(
@@ -257,6 +259,7 @@ class LinkService:
         now, link = self._now(), None
         change = self._validator.check_change(change, own_hosts, now)
         await self._check_new_order(principal, code, change)
+        await self._check_not_blocked(principal, code, change, is_deleted=True)
         if is_link_key(code):
             link = await self._writer.restore(
                 code, now, change, space=principal.space, by=principal.name, version=version
@@ -484,6 +487,12 @@ class LinkService:
             starts_at = link.starts_at if isinstance(starts_at, Unchanged) else starts_at
             expires_at = link.expires_at if isinstance(expires_at, Unchanged) else expires_at
         check_order(starts_at, expires_at)
+
+    async def _check_not_blocked(self, principal: Principal, code: str, change: Change, *, is_deleted: bool) -> None:
+        """Reject a change after which the link would lead to a blocked domain. A missing link is ignored."""
+        link = (await self.get_many(principal, [code])).get(code)
+        if link is not None and link.is_deleted == is_deleted:
+            self._blocked_domains.check_active(dataclasses.replace(link, **change.values))
 
     def _draft_or_error(
         self, principal: Principal, new: NewLink, own_hosts: OwnHosts, now: datetime, id_: UUID | None = None

@@ -1,12 +1,13 @@
 """The page "Blocked domains", requested like from a browser without JavaScript."""
 
 import re
+from typing import Any
 
 import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.pages import change, follow, found, hidden_fields, shorten, text_of
+from tests.web.dashboard.pages import change, follow, found, hidden_fields, save, shorten, text_of
 
 PAGE = "/ui/blocked-domains"
 
@@ -57,6 +58,46 @@ async def test_the_list_leads_to_blocking_a_domain_and_then_to_disabling_its_lin
 
     unblocked = await submit(browser, unblock="evil.example")
     assert follow(unblocked, "Show the disabled links") == "/ui?domain=evil.example&state=disabled"
+
+
+@pytest.mark.parametrize("field", ["url", "expired_url"])
+@pytest.mark.parametrize(
+    ("method", "path", "body"),
+    [
+        ("PATCH", "/disabled", {"enabled": True}),
+        ("POST", "/changes", {"codes": ["disabled"], "change": {"enabled": True}}),
+        ("POST", "/changes", {"filter": {"state": "disabled"}, "change": {"enabled": True}}),
+        ("POST", "/deleted/restore", None),
+    ],
+)
+async def test_a_link_cannot_be_enabled_or_restored_while_its_domain_is_blocked(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, *, field: str, method: str, path: str, body: Any
+) -> None:
+    for code in ("disabled", "deleted"):
+        new = {"code": code, "url": "https://example.com/", field: "https://shop.evil.example/"}
+        assert (await shortener.post("/api/v1/urls", json=new)).status_code == 201
+    await shortener.patch("/api/v1/urls/disabled", json={"enabled": False})
+    await shortener.delete("/api/v1/urls/deleted")
+    await submit(browser, domain="evil.example")
+    response = await shortener.request(method, f"/api/v1/urls{path}", json=body)
+    assert response.status_code == 422 and "the blocked domain shop.evil.example" in response.json()["detail"]
+    assert await found(browser, state="active") == []
+
+    await submit(browser, unblock="evil.example")
+    assert (await shortener.request(method, f"/api/v1/urls{path}", json=body)).status_code == 200
+
+
+async def test_a_link_to_a_blocked_domain_can_be_enabled_only_with_a_new_target(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://evil.example/", code="bad")
+    assert follow(await browser.get("/ui/links/bad"), "Block this domain…") == f"{PAGE}?domain=evil.example"
+    await submit(browser, domain="evil.example")
+    await change(browser, action="disable", code="bad")
+    await change(browser, action="delete", code="bad")
+    assert (await change(browser, action="restore", code="bad")).status_code == 303  # it stays disabled
+    for page in (await change(browser, action="enable", code="bad"), await save(browser, "bad", enabled="on")):
+        assert "/bad cannot be enabled or restored" in text_of(page)
+    await save(browser, "bad", enabled="on", url="https://example.com/")
+    assert await found(browser, state="active") == ["bad"]
 
 
 async def test_the_parent_of_a_blocked_subdomain_is_suggested_but_not_blocked(browser: httpx.AsyncClient) -> None:

@@ -46,13 +46,13 @@ class BlockedDomainsPage:
         if "unblock" in form:
             domain = _domain_in(form["unblock"])
             await self._store.unblock(principal, domain)
-        else:
-            typed = form.get("domain", "")
-            try:
-                domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
-                await self._store.block(principal, domain)
-            except InvalidRequest as error:
-                return await self._page(request, principal, typed=typed, error=error)
+            return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain, 'unblocked': 1})}")
+        typed = form.get("domain", "")
+        try:
+            domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
+            await self._store.block(principal, domain)
+        except InvalidRequest as error:
+            return await self._page(request, principal, typed=typed, error=error)
         return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
 
     async def _page(
@@ -75,6 +75,7 @@ class BlockedDomainsPage:
             blocking_domain=blocking_domain,
             parent=_parent_of(domain) if not self._store.current.find(_parent_of(domain)) else "",
             is_in_file=blocking_domain in self._store.current.in_file,
+            was_unblocked="unblocked" in request.query_params,
             link_count=link_count,
             disabled_count=await self._count_links(principal, disabled) if link_count != 0 else 0,
             max_count=_MAX_COUNTED_LINKS,
