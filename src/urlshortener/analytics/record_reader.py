@@ -95,7 +95,7 @@ class RecordReader:
     async def records_with_quarter_hours(
         self, codes: Collection[str], first: int, last: int
     ) -> Mapping[str, Sequence[tuple[int, DayRecord]]]:
-        """Return (day, record) pairs by code, from `first` to `last` inclusive. They may lack all other numbers."""
+        """Return (day, record) pairs by code, including day `last`. Archived ones have only quarter-hours."""
         found = await self._repository.records_by_day(codes, first, last)
         archived: Mapping[str, Sequence[tuple[int, DayRecord]]] = {}
         # Read the archive last, because days are moved from the repository to it.

@@ -281,17 +281,18 @@ class AnalyticsService:
         A merged month is listed as its first day. Clicks that were counted by versions without day records are not
         included.
         """
-        return await self._reader.records_without_legacy_clicks(codes, self.calendar.period(self.calendar.first_day))
+        first = min(self.calendar.first_day, self.calendar.first_single_day)  # days may be kept for longer than months
+        return await self._reader.records_without_legacy_clicks(codes, Period(first, self.calendar.today + _DAY))
 
     async def all_daily_totals(self, codes: Sequence[str]) -> Mapping[str, Sequence[tuple[int, DayRecord]]]:
-        """Like `all_records`, but only for single days, including those of merged months that still have quarter-hours.
+        """Like `all_records`, but with a record for each day instead of merged months.
 
-        The records of those days have only clicks and bots.
+        The days of merged months are added up from their quarter-hours, as long as those are stored. They have only
+        clicks and bots.
         """
-        first, first_single = day_number(self.calendar.first_series_day), day_number(self.calendar.first_single_day)
-        found = await self._reader.records_without_legacy_clicks(
-            codes, self.calendar.period(self.calendar.first_single_day)
-        )
+        single_days = Period(self.calendar.first_single_day, self.calendar.today + _DAY)
+        first, first_single = day_number(self.calendar.first_series_day), day_number(single_days.start)
+        found = await self._reader.records_without_legacy_clicks(codes, single_days)
         if first >= first_single:
             return found
         older = await self._reader.records_with_quarter_hours(codes, first, first_single - 1)

@@ -3,6 +3,7 @@
 import csv
 import io
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 from zipfile import BadZipFile, ZipFile
@@ -90,6 +91,11 @@ async def test_old_days_have_clicks_but_their_visitors_and_breakdowns_are_by_mon
     assert old_rows("clicks-by-day.csv") == ["cat,2026-08-14,2,1,", "cat,2026-08-15,2,1,"]
     assert old_rows("clicks-by-month.csv") == ["cat,2026-08,4,2,4"]
     assert old_rows("breakdowns.csv") == ["cat,2026-08,,country,DE,4"]
+
+
+async def test_days_may_be_kept_for_longer_than_months(campaign: httpx.AsyncClient, calendar: Calendar) -> None:
+    calendar.retention = replace(RETENTION, days=timedelta(days=400), months=timedelta(days=30))
+    assert len(rows_of(await download(campaign), "clicks-by-day.csv")) == 27
 
 
 async def test_a_link_that_is_restored_during_the_download_is_counted_once(

@@ -35,7 +35,8 @@ clicks-by-month.csv  The clicks of each link by month, since {first_day}.
 breakdowns.csv       The clicks of each link by source, country, city, browser, system and device, since {first_day}.
 
 - "clicks" are clicks by people. Bots are counted separately. "visitors_with_bots" counts each visitor once a day.
-- Before {first_single_day}, breakdowns and visitors are only stored by month. Those breakdowns have no day.
+- Before {first_single_day}, breakdowns and visitors are only stored by month. Those breakdowns have no day, and
+  clicks-by-day.csv has no visitors for those days.
 - In breakdowns.csv, each click by a person appears once for every dimension. Filter by one dimension before you add
   them up. Clicks from an unknown city have no row for the city. Rare values may be combined as "other".
 - The dimension "source" is called "Referrer" on the pages. It is not the utm_source of the link.
@@ -68,7 +69,7 @@ class FullExport:
             zone=calendar.zone,
             first_single_day=calendar.first_single_day,
             first_day_with_clicks=min(calendar.first_single_day, calendar.first_series_day),
-            first_day=calendar.first_day,
+            first_day=min(calendar.first_day, calendar.first_single_day),
             max_rows=MAX_ROWS,
         )
         tables = _Tables(self._links, self._analytics, principal, origin).in_order()
