@@ -29,6 +29,7 @@ def test_a_revoked_key_stops_working_in_both_services_within_a_second(chromium: 
         sign_in(page, system)
         open_menu(page, "Administration").get_by_role("link", name="API keys").click()
         page.get_by_label("Who uses the key?").fill("Newsletter")
+        page.get_by_label("Permissions").select_option("viewer")
         page.get_by_role("button", name="Create key").click()
         key = {"X-Api-Key": page.get_by_role("region", name="New key").locator("code.short").inner_text()}
 

@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.dashboard.pages import shorten, text_of
+from tests.web.dashboard.pages import follow, shorten, text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.principal import ADMIN, Role
@@ -145,6 +145,7 @@ async def test_a_key_that_only_creates_links_gets_no_examples_that_would_fail(br
     page = await browser.post("/ui/keys", data={"name": "Shop", "role": "creator"})
     assert re.search(r"Shop …\w{4} · Creator", text_of(page))
     assert "create a test link" in page.text
+    assert follow(page, "Links") == "/ui?created_by=key+Shop"
     assert "-X PATCH" not in page.text and "/api/v1/analytics" not in page.text
     assert "created key Shop with the role Creator" in text_of(await browser.get("/ui/activity"))
     assert 'value="creator"' not in (await browser.get("/ui/people")).text

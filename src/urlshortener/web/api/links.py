@@ -75,7 +75,7 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
 
         Valid links are created even if others are not. The status is then still 200, so check the field `failed`.
         After a 503 response, repeat the whole request: links with an idempotency_key are not created twice. The header
-        Idempotency-Key protects all other links, as long as their order stays the same.
+        Idempotency-Key protects all other links, as long as the items stay exactly the same.
         """
         short_origin = public_url.of(request.scope)
         numbered = enumerate(body.items)

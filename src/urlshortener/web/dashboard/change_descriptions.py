@@ -96,7 +96,7 @@ def describe_account_change(change: AccountChange, account: Markup) -> Markup:
     """Return what somebody did to an account, the brand or a domain as HTML, for example `revoked key Newsletter`."""
     if change.action not in _ACCOUNT_ACTIONS:
         return Markup("{} {}").format(change.action, account)
-    role = ROLE_NAMES[change.role] if change.role else ""
+    role = ROLE_NAMES.get(change.role, change.role) if change.role else ""  # a later version may have more roles
     return translate_to_html(_ACCOUNT_ACTIONS[change.action], account=account, role=role)
 
 

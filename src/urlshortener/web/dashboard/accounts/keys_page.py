@@ -94,7 +94,7 @@ class KeyPages:
             form = _replacement_form(replaced, {old.name for old in (*keys, *revoked_keys)}, today)
         return await render(
             "keys.html",
-            form={"name": "", "end": "", "role": Role.EDITOR, **form},
+            form={"name": "", "end": "", "role": Role.CREATOR, **form},
             errors=error_messages(error, ("name", "role", "end")),
             secret=secret,
             revoked="" if may_be_forged(request) else request.query_params.get("revoked", ""),
