@@ -78,13 +78,15 @@ async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: S
     assert (week["Clicks by people"], week["Previous period"]) == ("44", "0")
 
 
-@pytest.mark.parametrize(("days_ago", "start"), [(12, "0.5"), (9, "4.5"), (8, "4.5")])
-async def test_the_previous_line_of_a_new_link_begins_at_its_first_click_and_has_two_points(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, *, days_ago: int, start: str
+@pytest.mark.parametrize(("days_ago", "is_drawn"), [(12, True), (9, False)])
+async def test_the_previous_period_is_drawn_only_if_its_first_half_has_clicks(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, *, days_ago: int, is_drawn: bool
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", n, clock.at - timedelta(days=days_ago)) for n in range(30)])
-    assert f'class="previous" d="M{start} ' in (await browser.get("/ui/links/cat?period=7d")).text
+    page = await browser.get("/ui/links/cat?period=7d")
+    assert ('class="previous"' in page.text) == is_drawn
+    assert ("is not drawn, because its clicks began on Nov 14." in text_of(page)) != is_drawn
 
 
 @pytest.mark.parametrize(("days_ago", "expected", "previous"), [(8, "0", "30 from Nov 15"), (12, "0 -100%", "30")])

@@ -95,6 +95,11 @@ class Clicks:
         return format_late_start(self.series.previous or (), self.before, self.read_at.astimezone(self.zone).date())
 
     @property
+    def shows_previous(self) -> bool:
+        """Whether the graph includes the previous period. A line that begins halfway would look like an error."""
+        return bool(self.previous_total) and (self.has_bars or not self.late_start)
+
+    @property
     def last_day(self) -> date:
         return self.period.last_day
 
@@ -126,21 +131,11 @@ class Clicks:
             return {"bars earlier": chart.bars(previous, scale), **bars}
         return {
             "area": chart.area(counts, scale),
-            "previous": chart.line(previous, scale, start=self._first_previous_point) if self.previous_total else "",
+            "previous": chart.line(previous, scale) if self.shows_previous else "",
             "complete": chart.line(counts[:complete], scale),
             "current": "" if self.has_ended else chart.line(counts, scale, start=max(0, complete - 1)),
             "dot": "" if self.has_ended else chart.line(counts, scale, start=len(counts) - 1),
         }
-
-    @property
-    def _first_previous_point(self) -> int:
-        """The position at which the line of the previous period begins.
-
-        For new links, the days before the first click are left out. A jump from zero would look like growth.
-        """
-        counts = self.graph.previous if self.late_start else None
-        first = next((position for position, count in enumerate(counts or ()) if count), 0)
-        return max(0, min(first, self._complete_points - 2))  # a line needs two points
 
     @property
     def _complete_points(self) -> int:
