@@ -38,26 +38,27 @@ class BlockedDomains:
 
         Raises StoreUnavailable until the domains in the database are known.
         """
-        if self.in_database is None:
-            raise StoreUnavailable(Message("The service is starting. Try again in a moment."))
-        if (self.in_file or self.in_database) and self.find(domain := domain_of(url)):
+        if self._blocks(url):
             raise InvalidUrl(
-                Message("Links to %(domain)s are not allowed, because the domain is blocked.", domain=domain)
+                Message("Links to %(domain)s are not allowed, because the domain is blocked.", domain=domain_of(url))
             )
         return url
 
     def check_active(self, link: Link) -> None:
         """Like `check`, for both URLs of a link that is being enabled or restored. A disabled link is accepted."""
-        for url in filter(None, (link.target, link.expired_url) if link.enabled else ()):
-            try:
-                self.check(url)
-            except InvalidUrl:
+        for field, url in {"url": link.target, "expired_url": link.expired_url}.items():
+            if link.enabled and url and self._blocks(url):
                 detail = Message(
                     "/%(code)s cannot be enabled or restored, because it leads to the blocked domain %(domain)s.",
                     code=link.code,
                     domain=domain_of(url),
                 )
-                raise InvalidUrl(detail, "enabled") from None
+                raise InvalidUrl(detail, field)
+
+    def _blocks(self, url: str) -> bool:
+        if self.in_database is None:
+            raise StoreUnavailable(Message("The service is starting. Try again in a moment."))
+        return bool((self.in_file or self.in_database) and self.find(domain_of(url)))
 
     def find(self, domain: str) -> str:
         """Return the normalised domain or its nearest parent if it is blocked, or else an empty string."""
