@@ -201,7 +201,7 @@ class Services:
             stack.push_async_callback(self.links.stop)
             await _wait_for("links", stores.links.ping)
             await _wait_for("links", stores.blocked_domains.reload)
-            # This task starts first, because links can be created even if the analytics store is still unavailable.
+            # Start this before waiting for the analytics store, because links can be created without it.
             reloading = asyncio.create_task(stores.blocked_domains.reload_regularly(), name="blocked domains")
             stack.push_async_callback(_cancel, [reloading])
             await warn_about_unused_links(self._settings, stores.links)

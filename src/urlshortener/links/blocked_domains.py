@@ -5,6 +5,8 @@ import contextlib
 import os
 import re
 from collections.abc import Iterable
+from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
 
 from urlshortener.errors import InvalidUrl, StoreUnavailable
@@ -44,16 +46,23 @@ class BlockedDomains:
             )
         return url
 
-    def check_active(self, link: Link) -> None:
-        """Like `check`, for both URLs of a link that is being enabled or restored. A disabled link is accepted."""
-        for field, url in {"url": link.target, "expired_url": link.expired_url}.items():
-            if link.enabled and url and self._blocks(url):
+    def check_change(self, before: Link, after: Link, now: datetime) -> Link:
+        """Return `after`, unless the change makes a link lead to a blocked domain again.
+
+        A link that is being restored is then returned as disabled, so that its target can be corrected. Otherwise,
+        InvalidUrl is raised. Raises StoreUnavailable like `check`.
+        """
+        for field, url in _urls_in_use(after, now).items() - _urls_in_use(before, now).items():
+            if self._blocks(url):
+                if before.is_deleted:
+                    return replace(after, enabled=False)
                 detail = Message(
-                    "/%(code)s cannot be enabled or restored, because it leads to the blocked domain %(domain)s.",
-                    code=link.code,
+                    "/%(code)s would lead to the blocked domain %(domain)s. This request changed nothing.",
+                    code=after.code,
                     domain=domain_of(url),
                 )
                 raise InvalidUrl(detail, field)
+        return after
 
     def _blocks(self, url: str) -> bool:
         if self.in_database is None:
@@ -88,6 +97,14 @@ class BlockedDomains:
             if error.strerror != self._state:
                 LOG.warning("blocked_domains_unreadable", extra={"path": str(self._path), "reason": error.strerror})
                 self._state = error.strerror
+
+
+def _urls_in_use(link: Link, now: datetime) -> dict[str, str]:
+    """Return the URLs to which a link redirects now or later, by the name of their field in requests."""
+    if link.is_deleted or not link.enabled:
+        return {}
+    urls = {"url": link.target} if link.expires_at is None or now < link.expires_at else {}
+    return urls | ({"expired_url": link.expired_url} if link.expires_at and link.expired_url else {})
 
 
 def _read_domains(lines: Iterable[str]) -> frozenset[str]:

@@ -1,11 +1,12 @@
 """A change of many links."""
 
 import dataclasses
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
 from urlshortener.errors import InvalidBody, InvalidUrl
+from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.link import UNCHANGED, Link, Unchanged
 from urlshortener.links.selection import PageCursor
 from urlshortener.links.tags import MAX_TAGS
@@ -33,7 +34,7 @@ class BulkChange:
     delete: bool = False
     restore: bool = False  # undoes a deletion; all other changes skip deleted links
     only_tagged: str | None = None  # links without this tag are not changed
-    check_active: Callable[[Link], None] | None = None  # may reject a link that is being enabled or restored
+    blocked_domains: BlockedDomains | None = None  # set by LinkValidator
 
     def affects(self, link: Link) -> bool:
         return self.only_tagged is None or self.only_tagged in link.tags
@@ -89,9 +90,7 @@ class BulkChange:
             updated_at=max(link.updated_at, now),
             version=link.version + 1,
         )
-        if self.check_active and (self.restore or self.enabled is True):
-            self.check_active(changed)
-        return changed
+        return self.blocked_domains.check_change(link, changed, now) if self.blocked_domains else changed
 
 
 @dataclass(frozen=True, slots=True)

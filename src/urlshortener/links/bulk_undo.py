@@ -274,11 +274,12 @@ class BulkUndo:
 
     def mark_refused(self, step: UndoStep, own_hosts: OwnHosts) -> UndoStep:
         """For a preview, mark the plans with an earlier value that is no longer allowed, such as a blocked domain."""
-        plans = [
-            plan if self._links.is_valid(Change(**plan.values), own_hosts) else replace(plan, needs_review=True)
-            for plan in step.plans
-        ]
+        plans = [replace(plan, needs_review=True) if self._is_refused(plan, own_hosts) else plan for plan in step.plans]
         return replace(step, plans=plans)
+
+    def _is_refused(self, plan: UndoPlan, own_hosts: OwnHosts) -> bool:
+        change = Change(**plan.values)
+        return not self._links.is_valid(change, own_hosts) or self._links.would_reach_blocked_domain(plan.link, change)
 
     async def apply(self, scope: UndoScope, step: UndoStep, own_hosts: OwnHosts) -> Sequence[UndoPlan]:
         """Change the links of a step. Return the plans of those that need a review.
@@ -325,7 +326,7 @@ class BulkUndo:
         """Return whether the link was fully restored. Raises LinkChanged or NotFound."""
         link = plan.link
         if link.is_deleted:
-            if plan.needs_review:  # for example, it would be restored without its expiry date
+            if plan.needs_review or self._is_refused(plan, own_hosts):  # for example, its expiry date would be lost
                 return False
             restore = self._links.restore(admin, link.code, Change(**plan.values), own_hosts, version=link.version)
             return await _unless_refused(restore) is not None

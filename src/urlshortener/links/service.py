@@ -15,6 +15,7 @@ from urlshortener.errors import (
     Gone,
     InvalidBody,
     InvalidRequest,
+    InvalidUrl,
     LinkExists,
     NotFound,
     RepeatedCode,
@@ -24,7 +25,7 @@ from urlshortener.links import codes
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks, TagCount
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
-from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal, Draft, Link, Unchanged
+from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link, Unchanged
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.resolver import PAGE_SECONDS, LinkResolver, timeout_as_unavailable
@@ -207,8 +208,10 @@ class LinkService:
             raise InvalidBody(Message("The body must contain at least one field."))
         change = self._validator.check_change(change, own_hosts, now)
         await self._check_new_order(principal, code, change)
-        if change.enabled is True:
-            await self._check_not_blocked(principal, code, change, is_deleted=False)
+        if change.enabled is True or change.expires_at is not UNCHANGED:
+            current = (await self.get_many(principal, [code])).get(code)
+            if current and not current.is_deleted:
+                self._blocked_domains.check_change(current, dataclasses.replace(current, **change.values), now)
         link = None
         if is_link_key(code):
             link = await self._writer.change(
@@ -229,6 +232,14 @@ class LinkService:
     def is_blocked(self, domain: str) -> bool:
         """Return whether new links to a domain are rejected. Raises InvalidUrl if it is not a domain."""
         return bool(self._blocked_domains.find(normalise_domain(domain)))
+
+    def would_reach_blocked_domain(self, link: Link, change: Change) -> bool:
+        """Return whether a link would lead to a blocked domain again if it were changed and, if needed, restored."""
+        changed = dataclasses.replace(link, **change.values, deleted_at=None)
+        try:
+            return self._blocked_domains.check_change(link, changed, self._now()) != changed
+        except InvalidUrl:
+            return True
 
     async def delete(self, principal: Principal, code: str, *, version: int | None = None) -> None:
         """Delete a link. Its code is never reused. Raises NotFound."""
@@ -253,13 +264,16 @@ class LinkService:
     ) -> Link:
         """Restore a deleted link, and apply a change to it in the same transaction. The change may be NO_CHANGE.
 
-        A link that is not deleted is returned unchanged. Raises the same errors as `update`.
+        A link that is not deleted is returned unchanged. One that would lead to a blocked domain is restored as
+        disabled. Raises the same errors as `update`.
         """
         principal.require(Role.EDITOR)
         now, link = self._now(), None
         change = self._validator.check_change(change, own_hosts, now)
         await self._check_new_order(principal, code, change)
-        await self._check_not_blocked(principal, code, change, is_deleted=True)
+        current = (await self.get_many(principal, [code])).get(code)
+        if current and self.would_reach_blocked_domain(current, change):
+            change = dataclasses.replace(change, enabled=False)
         if is_link_key(code):
             link = await self._writer.restore(
                 code, now, change, space=principal.space, by=principal.name, version=version
@@ -487,12 +501,6 @@ class LinkService:
             starts_at = link.starts_at if isinstance(starts_at, Unchanged) else starts_at
             expires_at = link.expires_at if isinstance(expires_at, Unchanged) else expires_at
         check_order(starts_at, expires_at)
-
-    async def _check_not_blocked(self, principal: Principal, code: str, change: Change, *, is_deleted: bool) -> None:
-        """Reject a change after which the link would lead to a blocked domain. A missing link is ignored."""
-        link = (await self.get_many(principal, [code])).get(code)
-        if link is not None and link.is_deleted == is_deleted:
-            self._blocked_domains.check_active(dataclasses.replace(link, **change.values))
 
     def _draft_or_error(
         self, principal: Principal, new: NewLink, own_hosts: OwnHosts, now: datetime, id_: UUID | None = None

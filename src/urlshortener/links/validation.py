@@ -165,7 +165,7 @@ class LinkValidator:
             expired_url=expired_url,
             add_tags=add_tags,
             remove_tags=remove_tags,
-            check_active=self._blocked_domains.check_active,
+            blocked_domains=self._blocked_domains,
         )
 
     def _check_expired_url(self, url: str | None, own_hosts: OwnHosts) -> str | None:

@@ -1,7 +1,9 @@
 """The page "Blocked domains", requested like from a browser without JavaScript."""
 
 import re
+from datetime import timedelta
 from typing import Any
+from urllib.parse import urlencode
 
 import httpx
 import pytest
@@ -10,6 +12,7 @@ from tests.web.conftest import Clock, Links
 from tests.web.dashboard.pages import change, follow, found, hidden_fields, save, shorten, text_of
 
 PAGE = "/ui/blocked-domains"
+URLS = "/api/v1/urls"
 
 
 async def submit(browser: httpx.AsyncClient, **fields: str) -> httpx.Response:
@@ -28,11 +31,11 @@ async def test_new_links_are_rejected_until_the_domain_is_unblocked(
     assert "evil.example is blocked. No existing link leads there." in text_of(page)
     assert "blocked Nov 23, 2026 by admin" in text_of(page)
     assert "the domain is blocked" in text_of(await shorten(browser, new["url"]))
-    assert (await shortener.post("/api/v1/urls", json=new)).status_code == 422
+    assert (await shortener.post(URLS, json=new)).status_code == 422
 
     page = await submit(browser, unblock="evil.example")
     assert "evil.example is not blocked." in text_of(page) and listed(page) == []
-    assert (await shortener.post("/api/v1/urls", json=new)).status_code == 201
+    assert (await shortener.post(URLS, json=new)).status_code == 201
     activity = await browser.get("/ui/activity")
     assert "admin blocked the domain evil.example" in text_of(activity)
     assert "admin unblocked the domain evil.example" in text_of(activity)
@@ -60,44 +63,79 @@ async def test_the_list_leads_to_blocking_a_domain_and_then_to_disabling_its_lin
     assert follow(unblocked, "Show the disabled links") == "/ui?domain=evil.example&state=disabled"
 
 
-@pytest.mark.parametrize("field", ["url", "expired_url"])
+@pytest.fixture
+async def stopped(browser: httpx.AsyncClient, shortener: httpx.AsyncClient, clock: Clock) -> None:
+    """Links to a blocked domain. Only `active` still redirects there."""
+    evil, end = "https://shop.evil.example/", (clock.at + timedelta(hours=1)).isoformat()
+    links = {
+        **{code: {"url": evil} for code in ("active", "disabled", "deleted")},
+        "expired": {"url": evil, "expires_at": end},
+        "fallback": {"url": "https://example.com/", "expires_at": end, "expired_url": evil},
+    }
+    for code, fields in links.items():
+        assert (await shortener.post(URLS, json={"code": code, **fields})).status_code == 201
+    await change(browser, action="disable", code=["disabled", "fallback"])
+    await change(browser, action="delete", code="deleted")
+    clock.advance(hours=2)
+    await submit(browser, domain="evil.example")
+
+
+@pytest.mark.usefixtures("stopped")
+@pytest.mark.parametrize("is_bulk", [False, True])
 @pytest.mark.parametrize(
-    ("method", "path", "body"),
-    [
-        ("PATCH", "/disabled", {"enabled": True}),
-        ("POST", "/changes", {"codes": ["disabled"], "change": {"enabled": True}}),
-        ("POST", "/changes", {"filter": {"state": "disabled"}, "change": {"enabled": True}}),
-        ("POST", "/deleted/restore", None),
-    ],
+    ("code", "values"),
+    [("disabled", {"enabled": True}), ("fallback", {"enabled": True}), ("expired", {"expires_at": None})],
 )
-async def test_a_link_cannot_be_enabled_or_restored_while_its_domain_is_blocked(
-    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, *, field: str, method: str, path: str, body: Any
+async def test_a_link_cannot_redirect_again_while_its_domain_is_blocked(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, *, is_bulk: bool, code: str, values: dict[str, Any]
+) -> None:
+    async def send() -> httpx.Response:
+        if is_bulk:
+            return await shortener.post(f"{URLS}/changes", json={"codes": [code], "change": values})
+        return await shortener.patch(f"{URLS}/{code}", json=values)
+
+    assert "the blocked domain shop.evil.example" in (await send()).json()["detail"]
+    assert (await shortener.head(f"/{code}")).status_code == 410
+    await submit(browser, unblock="evil.example")
+    assert (await send()).status_code == 200
+    assert (await shortener.head(f"/{code}")).status_code == 307
+
+
+@pytest.mark.usefixtures("stopped")
+@pytest.mark.parametrize("is_bulk", [False, True])
+async def test_a_deleted_link_is_restored_as_disabled_and_can_get_a_new_target(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, *, is_bulk: bool
+) -> None:
+    await (change(browser, action="restore", code="deleted") if is_bulk else shortener.post(f"{URLS}/deleted/restore"))
+    assert "deleted" in await found(browser, state="disabled")
+    assert (await shortener.head("/deleted")).status_code == 410
+    for page in (await change(browser, action="enable", code="deleted"), await save(browser, "deleted", enabled="on")):
+        assert "/deleted would lead to the blocked domain" in text_of(page)
+    await save(browser, "deleted", enabled="on", url="https://example.com/")
+    assert (await shortener.head("/deleted")).headers["Location"] == "https://example.com/"
+
+
+@pytest.mark.usefixtures("stopped")
+async def test_a_link_that_still_redirects_can_be_edited(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    assert (await shortener.patch(f"{URLS}/active", json={"enabled": True, "title": "Spam"})).status_code == 200
+    assert follow(await browser.get("/ui/links/active"), "Block this domain…") == f"{PAGE}?domain=shop.evil.example"
+
+
+async def test_the_undo_of_activity_lists_links_to_a_blocked_domain_for_review(
+    browser: httpx.AsyncClient, clock: Clock
 ) -> None:
     for code in ("disabled", "deleted"):
-        new = {"code": code, "url": "https://example.com/", field: "https://shop.evil.example/"}
-        assert (await shortener.post("/api/v1/urls", json=new)).status_code == 201
-    await shortener.patch("/api/v1/urls/disabled", json={"enabled": False})
-    await shortener.delete("/api/v1/urls/deleted")
+        await shorten(browser, "https://evil.example/", code=code)
+    clock.advance(hours=1)
+    undo = "/ui/activity/undo?" + urlencode({"name": "admin", "since": clock.at.isoformat()})
+    await change(browser, action="disable", code="disabled")
+    await change(browser, action="delete", code="deleted")
     await submit(browser, domain="evil.example")
-    response = await shortener.request(method, f"/api/v1/urls{path}", json=body)
-    assert response.status_code == 422 and "the blocked domain shop.evil.example" in response.json()["detail"]
-    assert await found(browser, state="active") == []
-
-    await submit(browser, unblock="evil.example")
-    assert (await shortener.request(method, f"/api/v1/urls{path}", json=body)).status_code == 200
-
-
-async def test_a_link_to_a_blocked_domain_can_be_enabled_only_with_a_new_target(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://evil.example/", code="bad")
-    assert follow(await browser.get("/ui/links/bad"), "Block this domain…") == f"{PAGE}?domain=evil.example"
-    await submit(browser, domain="evil.example")
-    await change(browser, action="disable", code="bad")
-    await change(browser, action="delete", code="bad")
-    assert (await change(browser, action="restore", code="bad")).status_code == 303  # it stays disabled
-    for page in (await change(browser, action="enable", code="bad"), await save(browser, "bad", enabled="on")):
-        assert "/bad cannot be enabled or restored" in text_of(page)
-    await save(browser, "bad", enabled="on", url="https://example.com/")
-    assert await found(browser, state="active") == ["bad"]
+    assert "Check these afterwards 2 links" in text_of(await browser.get(undo))
+    assert "incomplete=2" in (await browser.post(undo, data={})).headers["Location"]
+    assert await found(browser) == await found(browser, state="disabled") == ["disabled"]
 
 
 async def test_the_parent_of_a_blocked_subdomain_is_suggested_but_not_blocked(browser: httpx.AsyncClient) -> None:
