@@ -60,6 +60,11 @@ class Calendar:
         return max(self.retention.first_single_day(today), min(self.merged_until, today.replace(day=1)))
 
     @property
+    def first_record_day(self) -> date:
+        """The first day with a record of either kind. Single days may be kept for longer than months."""
+        return min(self.first_day, self.first_single_day)
+
+    @property
     def first_series_day(self) -> date:
         """The first day whose quarter-hours have not been deleted."""
         return self.today - self.retention.quarter_hours

@@ -281,8 +281,8 @@ class AnalyticsService:
         A merged month is listed as its first day. Clicks that were counted by versions without day records are not
         included.
         """
-        first = min(self.calendar.first_day, self.calendar.first_single_day)  # days may be kept for longer than months
-        return await self._reader.records_without_legacy_clicks(codes, Period(first, self.calendar.today + _DAY))
+        period = Period(self.calendar.first_record_day, self.calendar.today + _DAY)
+        return await self._reader.records_without_legacy_clicks(codes, period)
 
     async def all_daily_totals(self, codes: Sequence[str]) -> Mapping[str, Sequence[tuple[int, DayRecord]]]:
         """Like `all_records`, but with a record for each day instead of merged months.

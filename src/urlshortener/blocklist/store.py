@@ -51,7 +51,7 @@ class BlockedDomainStore:
         """Update `current` from the database."""
         async with self._reloading:
             rows = await self._database.read(partial(fetch_all, statement=select(_COLUMNS.domain)))
-        self.current.in_database = frozenset(domain for (domain,) in rows)
+            self.current.in_database = frozenset(domain for (domain,) in rows)
 
     async def reload_regularly(self) -> None:
         """Call `reload` every RELOAD_SECONDS, until cancelled."""
@@ -93,12 +93,11 @@ class BlockedDomainStore:
         """Undo `block`. The domain need not be blocked. Raises InvalidUrl if it is not a domain."""
         _require_admin(principal)
         domain = normalise_domain(domain)
+        statement = delete(blocked_domains).where(_COLUMNS.domain == domain).returning(_COLUMNS.domain)
         change = AccountChange(self._now(), principal.name, Action.DOMAIN_UNBLOCKED, domain)
 
         async def work(connection: AsyncConnection) -> None:
-            if await connection.scalar(
-                delete(blocked_domains).where(_COLUMNS.domain == domain).returning(_COLUMNS.domain)
-            ):
+            if await connection.scalar(statement):
                 await record(connection, self._database, change)
 
         await self._database.write(work)

@@ -70,7 +70,7 @@ class BlockedDomains:
         return bool((self.in_file or self.in_database) and self.find(domain_of(url)))
 
     def find(self, domain: str) -> str:
-        """Return the normalised domain or its nearest parent if it is blocked, or else an empty string."""
+        """Return the blocked domain that equals or contains this normalised one, or an empty string."""
         while domain and domain not in self.in_file and domain not in (self.in_database or ()):
             domain = domain.partition(".")[2]
         return domain

@@ -39,15 +39,15 @@ def check_key(key: str | None) -> None:
 def stored_key(key: str | None, principal: Principal) -> str | None:
     """Return a key as it is stored. Raises InvalidParameter.
 
-    The keys of creators are kept apart, so that they cannot find other links by guessing their keys. All creators of a
-    space share them, so that a request can still be repeated after its API key was replaced.
+    Creators have their own namespace, so that guessing a key cannot reveal an editor's link. All creators of a space
+    share it, so that a request can still be repeated after the API key is replaced.
     """
     check_key(key)
     return key if key is None or principal.has(Role.VIEWER) else _CREATOR_PREFIX + key
 
 
 def key_of_item(key: str, position: int) -> str:
-    """Return the key of one link in a bulk request that has a key as a whole. Raises InvalidParameter."""
+    """Derive the key of one item from the key of its bulk request. Raises InvalidParameter."""
     check_key(key)
     return f"bulk-{hashlib.sha256(key.encode()).hexdigest()[:32]}-{position}"
 

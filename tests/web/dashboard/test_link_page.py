@@ -89,6 +89,19 @@ async def test_the_previous_period_is_drawn_only_if_its_first_half_has_clicks(
     assert ("is not drawn, because its clicks began on Nov 14." in text_of(page)) != is_drawn
 
 
+async def test_a_previous_period_that_is_not_drawn_does_not_affect_the_scale(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    async def graph() -> list[str]:
+        return re.findall('<path class="complete" d="([^"]+)"', (await browser.get("/ui/links/cat?period=7d")).text)
+
+    await shorten(browser, "https://example.com/", code="cat")
+    await stats.record([access_event("cat", n, clock.at - timedelta(days=1)) for n in range(10)])
+    before = await graph()
+    await stats.record([access_event("cat", n, clock.at - timedelta(days=9)) for n in range(10, 110)])
+    assert before and await graph() == before
+
+
 @pytest.mark.parametrize(("days_ago", "expected", "previous"), [(8, "0", "30 from Nov 15"), (12, "0 -100%", "30")])
 async def test_there_is_no_percentage_if_clicks_began_late_in_the_previous_period(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, *, days_ago: int, expected: str, previous: str

@@ -69,7 +69,7 @@ class FullExport:
             zone=calendar.zone,
             first_single_day=calendar.first_single_day,
             first_day_with_clicks=min(calendar.first_single_day, calendar.first_series_day),
-            first_day=min(calendar.first_day, calendar.first_single_day),
+            first_day=calendar.first_record_day,
             max_rows=MAX_ROWS,
         )
         tables = _Tables(self._links, self._analytics, principal, origin).in_order()

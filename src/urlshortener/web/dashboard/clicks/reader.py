@@ -96,8 +96,12 @@ class Clicks:
 
     @property
     def shows_previous(self) -> bool:
-        """Whether the graph includes the previous period. A line that begins halfway would look like an error."""
-        return bool(self.previous_total) and (self.has_bars or not self.late_start)
+        """Whether the graph includes the previous period. One that begins halfway would look like an error."""
+        return bool(self.previous_total) and not self.late_start
+
+    @property
+    def _drawn_previous(self) -> Sequence[int]:
+        return (self.graph.previous or []) if self.shows_previous else []
 
     @property
     def last_day(self) -> date:
@@ -114,7 +118,7 @@ class Clicks:
     @property
     def scale(self) -> int:
         """The number at the top of the graph."""
-        return chart.round_up(max(*(count for _, count in self.graph.buckets), *(self.graph.previous or [0]), 0))
+        return chart.round_up(max([*(count for _, count in self.graph.buckets), *self._drawn_previous], default=0))
 
     @property
     def paths(self) -> Mapping[str, str]:
@@ -124,14 +128,14 @@ class Clicks:
         """
         complete, scale = self._complete_points, self.scale
         counts = [count for _, count in self.graph.buckets[: complete + 1]]
-        previous = (self.graph.previous or [])[:complete]
+        previous = self._drawn_previous[:complete]
         if self.has_bars:
             parts = {"bars": counts[:complete], "bars current": [0] * complete + counts[complete:]}
             bars = {name: chart.bars(part, scale, gap=0.6) for name, part in parts.items()}
             return {"bars earlier": chart.bars(previous, scale), **bars}
         return {
             "area": chart.area(counts, scale),
-            "previous": chart.line(previous, scale) if self.shows_previous else "",
+            "previous": chart.line(previous, scale),
             "complete": chart.line(counts[:complete], scale),
             "current": "" if self.has_ended else chart.line(counts, scale, start=max(0, complete - 1)),
             "dot": "" if self.has_ended else chart.line(counts, scale, start=len(counts) - 1),

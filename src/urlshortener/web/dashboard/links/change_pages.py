@@ -289,10 +289,10 @@ class ChangePages:
         """Ask whether to change all these links."""
         is_rename, back_url = form["action"] == "rename_tag", _back_url(view, form)
         merges_tags = is_rename and await self._links.count(principal, LinkFilter(tag=form["tag"]), 1) > 0
-        values = {"back_url": back_url, "merges_tags": merges_tags, "already_disabled": 0}
+        already_disabled = 0
         if form["action"] == "disable" and not view.state:
-            disabled = dataclasses.replace(view.selection, state=DISABLED)
-            values["already_disabled"] = await self._links.count(principal, disabled)
+            already_disabled = await self._links.count(principal, dataclasses.replace(view.selection, state=DISABLED))
+        values = {"back_url": back_url, "merges_tags": merges_tags, "already_disabled": already_disabled}
         response = await _step("confirm_change.html", view, form, total, {}, **values)
         response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
         return response
