@@ -18,6 +18,10 @@ evil.example
 bücher.example
 ! The list of good.example
 com
+good.example##.advert
+good.example#@#.advert
+||adblock.example^
+203.0.113.9
 """
 
 
@@ -47,6 +51,10 @@ def test_links_to_blocked_domains_and_their_subdomains_are_rejected(path: Path) 
         "https://one.example/",
         "https://two.example/",
         "https://xn--bcher-kva.example/",
+        "webcal://EVIL.example/a",
+        "webcal://%65vil.example/a",
+        "ssh://3405803785/",
+        "http://[::ffff:cb00:7109]/",
     ]
     allowed = [
         "https://notevil.example/",
@@ -56,8 +64,17 @@ def test_links_to_blocked_domains_and_their_subdomains_are_rejected(path: Path) 
         "http://localhost/",
         "https://example.com/",
         "mailto:cat@evil.example",
+        "http://[::ffff:1:cb00:7109]/",
+        "app://not%20a%2Fhost/",
     ]
     assert [url for url in blocked + allowed if is_blocked(domains, url)] == blocked
+
+
+def test_lines_without_a_domain_are_counted(path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.INFO)
+    path.write_text("0.0.0.0 first.example\n\n# comment\n||adblock.example^\n", encoding="utf-8-sig")
+    assert BlockedDomains(path).in_file == {"first.example"}
+    assert [vars(record)["ignored_lines"] for record in caplog.records] == [1]
 
 
 def test_the_file_is_read_again_when_it_changes(path: Path, caplog: pytest.LogCaptureFixture) -> None:

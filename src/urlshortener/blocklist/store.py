@@ -13,7 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from urlshortener.accounts.history import AccountChange, Action, record
 from urlshortener.clock import utc_now
 from urlshortener.database.base import Database, columns_of, fetch_all
-from urlshortener.database.schema import blocked_domains
+from urlshortener.database.schema import api_keys, blocked_domains
 from urlshortener.errors import Forbidden, InvalidBody, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS, BlockedDomains
 from urlshortener.links.target_url import normalise_domain
@@ -67,8 +67,13 @@ class BlockedDomainStore:
         statement = statement.order_by(_COLUMNS.blocked_at.desc(), _COLUMNS.domain).limit(limit).offset(offset)
         return [BlockedDomain(*row) for row in await self._database.read(partial(fetch_all, statement=statement))]
 
+    async def has_other_spaces(self) -> bool:
+        """Return whether other spaces may have links. Only API keys can create links there, and are never deleted."""
+        statement = select(api_keys.c.space).where(api_keys.c.space != FIRST_SPACE).limit(1)
+        return bool(await self._database.read(partial(fetch_all, statement=statement)))
+
     async def block(self, principal: Principal, domain: str) -> None:
-        """Reject new links to a domain and its subdomains. The domain may already be blocked.
+        """Reject new links to a domain and its subdomains. Does nothing if it is already blocked.
 
         Raises InvalidUrl if it is not a domain, and InvalidBody if too many domains are blocked.
         """
@@ -90,7 +95,7 @@ class BlockedDomainStore:
             raise InvalidBody(detail, "domain")
 
     async def unblock(self, principal: Principal, domain: str) -> None:
-        """Undo `block`. The domain need not be blocked. Raises InvalidUrl if it is not a domain."""
+        """Undo `block`. Does nothing if the domain is not blocked. Raises InvalidUrl if it is not a domain."""
         _require_admin(principal)
         domain = normalise_domain(domain)
         statement = delete(blocked_domains).where(_COLUMNS.domain == domain).returning(_COLUMNS.domain)
@@ -106,4 +111,4 @@ class BlockedDomainStore:
 def _require_admin(principal: Principal) -> None:
     principal.require(Role.ADMIN)
     if principal.space != FIRST_SPACE:
-        raise Forbidden("Domains can only be blocked in the first space.")
+        raise Forbidden("Only admins of the first space can manage blocked domains.")

@@ -4,13 +4,14 @@ import asyncio
 import contextlib
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
+from itertools import takewhile
 from pathlib import Path
 
 from urlshortener.errors import InvalidUrl, StoreUnavailable
-from urlshortener.links.link import Link
+from urlshortener.links.link import Link, added_redirects
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
 from urlshortener.telemetry import LOG
@@ -23,14 +24,15 @@ _ADDRESS = re.compile(r"[0-9.]+|[0-9a-f]*:[0-9a-f:]*")
 class BlockedDomains:
     """The domains in a file, and those that admins have blocked. Their subdomains are blocked too.
 
-    The file has one domain per line. Common blocklists can be used: `#` begins a comment, and there may be an IP
-    address before the domain, as in /etc/hosts. Other lines are ignored.
+    The file has one domain per line, or the format of /etc/hosts. A word that begins with `#` starts a comment. Other
+    lines, such as Adblock rules, are ignored.
     """
 
     def __init__(self, path: Path | None = None, *, in_database: frozenset[str] | None = frozenset()) -> None:
         """Read the file, like `reload`. The path is optional."""
         self._path = path
-        self._state: tuple[int, int, int] | str | None = None  # the version of the file, or why it cannot be read
+        self._file_version: tuple[int, int, int] | None = None
+        self._logged_error: str | None = None
         self.in_file: frozenset[str] = frozenset()
         self.in_database = in_database  # BlockedDomainStore updates it; None until it is first read
         self.reload()
@@ -40,20 +42,20 @@ class BlockedDomains:
 
         Raises StoreUnavailable until the domains in the database are known.
         """
-        if self._blocks(url):
+        if self._is_blocked(url):
             raise InvalidUrl(
                 Message("Links to %(domain)s are not allowed, because the domain is blocked.", domain=domain_of(url))
             )
         return url
 
-    def check_change(self, before: Link, after: Link, now: datetime) -> Link:
-        """Return `after`, unless the change makes a link lead to a blocked domain again.
+    def enforce(self, before: Link, after: Link, now: datetime) -> Link:
+        """Return `after`, unless it would redirect to a blocked domain at a time when `before` would not.
 
         A link that is being restored is then returned as disabled, so that its target can be corrected. Otherwise,
         InvalidUrl is raised. Raises StoreUnavailable like `check`.
         """
-        for field, url in _urls_in_use(after, now).items() - _urls_in_use(before, now).items():
-            if self._blocks(url):
+        for field, url in added_redirects(before, after, now).items():
+            if self._is_blocked(url):
                 if before.is_deleted:
                     return replace(after, enabled=False)
                 detail = Message(
@@ -61,16 +63,21 @@ class BlockedDomains:
                     code=after.code,
                     domain=domain_of(url),
                 )
-                raise InvalidUrl(detail, field)
+                raise InvalidUrl(detail, "url" if field == "target" else field)
         return after
 
-    def _blocks(self, url: str) -> bool:
+    def blocked_urls(self, link: Link) -> dict[str, str]:
+        """Return the URLs of a link whose domain is blocked, by field. Raises StoreUnavailable like `check`."""
+        urls = {"target": link.target, "expired_url": link.expired_url}
+        return {field: url for field, url in urls.items() if url and self._is_blocked(url)}
+
+    def _is_blocked(self, url: str) -> bool:
         if self.in_database is None:
             raise StoreUnavailable(Message("The service is starting. Try again in a moment."))
         return bool((self.in_file or self.in_database) and self.find(domain_of(url)))
 
     def find(self, domain: str) -> str:
-        """Return the blocked domain that equals or contains this normalised one, or an empty string."""
+        """Return this normalised domain if it is blocked, or else its nearest blocked parent, or an empty string."""
         while domain and domain not in self.in_file and domain not in (self.in_database or ()):
             domain = domain.partition(".")[2]
         return domain
@@ -86,33 +93,36 @@ class BlockedDomains:
         if self._path is None:
             return
         try:
-            with self._path.open(encoding="utf-8", errors="replace") as file:
+            with self._path.open(encoding="utf-8-sig", errors="replace") as file:
                 status = os.fstat(file.fileno())
                 version = status.st_mtime_ns, status.st_size, status.st_ino
-                if version != self._state:
-                    self.in_file = _read_domains(file)
-                    self._state = version
-                    LOG.info("blocked_domains_read", extra={"domains": len(self.in_file)})
+                if version != self._file_version:
+                    self.in_file, ignored = _read_domains(file)
+                    self._file_version, self._logged_error = version, None
+                    LOG.info("blocked_domains_read", extra={"domains": len(self.in_file), "ignored_lines": ignored})
         except OSError as error:
-            if error.strerror != self._state:
+            if error.strerror != self._logged_error:
                 LOG.warning("blocked_domains_unreadable", extra={"path": str(self._path), "reason": error.strerror})
-                self._state = error.strerror
+                self._file_version, self._logged_error = None, error.strerror
 
 
-def _urls_in_use(link: Link, now: datetime) -> dict[str, str]:
-    """Return the URLs to which a link redirects now or later, by the name of their field in requests."""
-    if link.is_deleted or not link.enabled:
-        return {}
-    urls = {"url": link.target} if link.expires_at is None or now < link.expires_at else {}
-    return urls | ({"expired_url": link.expired_url} if link.expires_at and link.expired_url else {})
-
-
-def _read_domains(lines: Iterable[str]) -> frozenset[str]:
-    domains = set()
+def _read_domains(lines: Iterable[str]) -> tuple[frozenset[str], int]:
+    """Return the domains, and the number of lines that have none and are not comments."""
+    domains, ignored = set[str](), 0
     for line in lines:
-        words = line.partition("#")[0].split()
-        has_address = len(words) > 1 and _ADDRESS.fullmatch(words[0])
-        for name in words[1:] if has_address else words * (len(words) == 1):
-            with contextlib.suppress(InvalidUrl):
-                domains.add(normalise_domain(name))
-    return frozenset(domains)
+        if words := list(takewhile(lambda word: not word.startswith("#"), line.split())):
+            found = _domains_in(words)
+            domains.update(found)
+            ignored += not found
+    return frozenset(domains), ignored
+
+
+def _domains_in(words: Sequence[str]) -> list[str]:
+    """Return the domains in a line, which consists of one domain, or of an IP address and several domains."""
+    if len(words) > 1:
+        words = words[1:] if _ADDRESS.fullmatch(words[0]) else []
+    domains = []
+    for word in words:
+        with contextlib.suppress(InvalidUrl):
+            domains.append(normalise_domain(word))
+    return domains

@@ -90,7 +90,7 @@ class BulkChange:
             updated_at=max(link.updated_at, now),
             version=link.version + 1,
         )
-        return self.blocked_domains.check_change(link, changed, now) if self.blocked_domains else changed
+        return self.blocked_domains.enforce(link, changed, now) if self.blocked_domains else changed
 
 
 @dataclass(frozen=True, slots=True)

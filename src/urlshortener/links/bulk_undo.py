@@ -337,7 +337,7 @@ class BulkUndo:
         return not plan.needs_review and all(getattr(link, name) == value for name, value in values.items())
 
     async def _update(self, admin: Principal, link: Link, values: Mapping[str, Any], own_hosts: OwnHosts) -> Link:
-        """Set as many of the values as possible, and return the changed link. Disable it if a URL is refused."""
+        """Set as many of the values as possible, and return the link. Disable it if a URL of the author remains."""
         if not values:
             return link
         update = partial(self._links.update, admin, link.code, own_hosts=own_hosts)
@@ -347,7 +347,7 @@ class BulkUndo:
         for name in sorted(URL_FIELDS & values.keys()):  # first, so that a hijacked link is never enabled
             if changed := await _unless_refused(update(Change(**{name: values[name]}), version=link.version)):
                 link = changed
-            else:
+            elif getattr(link, name) is not None:
                 link = await update(Change(enabled=False), version=link.version)
                 remaining.pop("enabled", None)
             del remaining[name]

@@ -1,7 +1,7 @@
 """Links, drafts of new links, and changes."""
 
 from dataclasses import dataclass, fields
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any
 from uuid import UUID
 
@@ -16,6 +16,8 @@ never    the query is not added
 
 PURGED_TARGET = "about:purged"
 """The target of purged links. It marks them, and replaces the target that was erased."""
+
+_FOREVER = datetime.max.replace(tzinfo=UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +90,25 @@ class Link:
             options = RedirectOptions(self.starts_at, self.expired_url, merges_query, self.forward_path)
         appends_query = forwards_query and not has_query
         return Destination(self.code, self.target, self.expires_at, is_gone, self.version, appends_query, options)
+
+
+def added_redirects(before: Link, after: Link, now: datetime) -> dict[str, str]:
+    """Return the URLs to which `after` redirects at a time when `before` does not, by field. The past is ignored."""
+    earlier = _redirect_times(before, now)
+    return {
+        field: url
+        for (field, url), (start, end) in _redirect_times(after, now).items()
+        if (field, url) not in earlier or start < earlier[field, url][0] or end > earlier[field, url][1]
+    }
+
+
+def _redirect_times(link: Link, now: datetime) -> dict[tuple[str, str], tuple[datetime, datetime]]:
+    """Return from when until when a link redirects to each of its URLs, by field and URL."""
+    if link.is_deleted or not link.enabled:
+        return {}
+    start, end = max(now, link.starts_at or now), max(now, link.expires_at or _FOREVER)
+    times = {("target", link.target): (start, end), ("expired_url", link.expired_url or ""): (end, _FOREVER)}
+    return {(field, url): (first, last) for (field, url), (first, last) in times.items() if url and first < last}
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ import dataclasses
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 from typing import Any
 from uuid import UUID
@@ -16,6 +17,7 @@ from urlshortener.errors import (
     InvalidBody,
     InvalidRequest,
     InvalidUrl,
+    LinkChanged,
     LinkExists,
     NotFound,
     RepeatedCode,
@@ -25,7 +27,7 @@ from urlshortener.links import codes
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks, TagCount
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
-from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link, Unchanged
+from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal, Draft, Link, added_redirects
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.resolver import PAGE_SECONDS, LinkResolver, timeout_as_unavailable
@@ -38,7 +40,7 @@ from urlshortener.links.selection import (
     PageCursor,
 )
 from urlshortener.links.tags import TagSummary, normalise_tag
-from urlshortener.links.target_url import DEFAULT_SCHEMES, normalise_domain
+from urlshortener.links.target_url import DEFAULT_SCHEMES, domain_of, normalise_domain
 from urlshortener.links.validation import REUSE_FIELDS, LinkValidator, NewLink, check_order
 from urlshortener.links.writer import LinkWriter
 from urlshortener.messages import Message
@@ -47,6 +49,8 @@ from urlshortener.principal import Principal, Role
 _MAX_COMPARED = 100  # how many links with the same target are considered for reuse, newest first
 MAX_LISTED_TAGS = 1_000
 MAX_CREATED_TAGS = 1_000  # in each space; concurrent requests may exceed it slightly
+_ACTIVATING_FIELDS = frozenset({"enabled", "starts_at", "expires_at"})
+_MAX_ATTEMPTS = 3  # to change a link that somebody else changes at the same time
 _STEP_SECONDS = 0.002  # a usual link is validated in microseconds, but one with a huge host name takes 10 ms
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
 
@@ -203,15 +207,27 @@ class LinkService:
         `delete` and `restore` raise LinkChanged unless the link still has that version.
         """
         principal.require(Role.EDITOR)
-        now = self._now()
         if change == NO_CHANGE:
             raise InvalidBody(Message("The body must contain at least one field."))
-        change = self._validator.check_change(change, own_hosts, now)
-        await self._check_new_order(principal, code, change)
-        if change.enabled is True or change.expires_at is not UNCHANGED:
-            current = (await self.get_many(principal, [code])).get(code)
-            if current and not current.is_deleted:
-                self._blocked_domains.check_change(current, dataclasses.replace(current, **change.values), now)
+        for _ in range(_MAX_ATTEMPTS - 1 if version is None else 0):
+            with suppress(LinkChanged):
+                return await self._update(principal, code, change, own_hosts, None)
+        return await self._update(principal, code, change, own_hosts, version)
+
+    async def _update(
+        self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts, version: int | None
+    ) -> Link:
+        """Even without a `version`, this raises LinkChanged if a link to a blocked domain is changed concurrently."""
+        now = self._now()
+        current = await self._find_any(principal, code) if change.values.keys() & _ACTIVATING_FIELDS else None
+        blocked = self._blocked_domains.blocked_urls(current) if current and not current.is_deleted else {}
+        # Some clients send all fields. They must still be able to disable a link to a blocked domain.
+        values = {name: value for name, value in change.values.items() if (name, value) not in blocked.items()}
+        change = self._validator.check_change(Change(**values), own_hosts, now)
+        _check_new_order(current, change)
+        if current and blocked:
+            self._blocked_domains.enforce(current, dataclasses.replace(current, **change.values), now)
+            version = current.version if version is None else version
         link = None
         if is_link_key(code):
             link = await self._writer.change(
@@ -220,6 +236,10 @@ class LinkService:
         if link is None:
             raise _not_found()
         return link
+
+    async def _find_any(self, principal: Principal, code: str) -> Link | None:
+        """Return a link, even if it is deleted."""
+        return (await self.get_many(principal, [code])).get(code)
 
     def is_valid(self, change: Change, own_hosts: OwnHosts) -> bool:
         """Return whether each value of a change is allowed on its own."""
@@ -233,11 +253,17 @@ class LinkService:
         """Return whether new links to a domain are rejected. Raises InvalidUrl if it is not a domain."""
         return bool(self._blocked_domains.find(normalise_domain(domain)))
 
+    def blocked_domains_of(self, link: Link) -> Sequence[str]:
+        """Return the blocked domains to which a link redirects now or later, or would if it were enabled."""
+        disabled, enabled = (dataclasses.replace(link, enabled=each) for each in (False, True))
+        domains = set(map(domain_of, added_redirects(disabled, enabled, self._now()).values()))
+        return sorted(filter(self._blocked_domains.find, domains))
+
     def would_reach_blocked_domain(self, link: Link, change: Change) -> bool:
         """Return whether a link would lead to a blocked domain again if it were changed and, if needed, restored."""
         changed = dataclasses.replace(link, **change.values, deleted_at=None)
         try:
-            return self._blocked_domains.check_change(link, changed, self._now()) != changed
+            return self._blocked_domains.enforce(link, changed, self._now()) != changed
         except InvalidUrl:
             return True
 
@@ -270,8 +296,8 @@ class LinkService:
         principal.require(Role.EDITOR)
         now, link = self._now(), None
         change = self._validator.check_change(change, own_hosts, now)
-        await self._check_new_order(principal, code, change)
-        current = (await self.get_many(principal, [code])).get(code)
+        current = await self._find_any(principal, code)
+        _check_new_order(current, change)
         if current and self.would_reach_blocked_domain(current, change):
             change = dataclasses.replace(change, enabled=False)
         if is_link_key(code):
@@ -489,19 +515,6 @@ class LinkService:
             async with asyncio.timeout(PAGE_SECONDS):
                 return await self._repository.count(selection, limit)
 
-    async def _check_new_order(self, principal: Principal, code: str, change: Change) -> None:
-        """Reject a change after which the link would end before it starts."""
-        starts_at, expires_at = change.starts_at, change.expires_at
-        if isinstance(starts_at, Unchanged) and isinstance(expires_at, Unchanged):
-            return
-        if isinstance(starts_at, Unchanged) or isinstance(expires_at, Unchanged):
-            link = (await self.get_many(principal, [code])).get(code)
-            if link is None:
-                raise _not_found()
-            starts_at = link.starts_at if isinstance(starts_at, Unchanged) else starts_at
-            expires_at = link.expires_at if isinstance(expires_at, Unchanged) else expires_at
-        check_order(starts_at, expires_at)
-
     def _draft_or_error(
         self, principal: Principal, new: NewLink, own_hosts: OwnHosts, now: datetime, id_: UUID | None = None
     ) -> Draft | InvalidRequest:
@@ -519,6 +532,13 @@ async def _in_steps(*items: Iterable[Any]) -> AsyncIterator[tuple[Any, ...]]:
         if time.monotonic() - step_start >= _STEP_SECONDS:
             await asyncio.sleep(0)
             step_start = time.monotonic()
+
+
+def _check_new_order(link: Link | None, change: Change) -> None:
+    """Reject a change after which the link would end before it starts."""
+    if link and change.values.keys() & {"starts_at", "expires_at"}:
+        changed = dataclasses.replace(link, **change.values)
+        check_order(changed.starts_at, changed.expires_at)
 
 
 def _conflict(draft: Draft, taken: Mapping[str, Link], counts: Mapping[str, int]) -> InvalidRequest | None:

@@ -5,6 +5,7 @@ import re
 import string
 from collections.abc import Collection
 from functools import partial, reduce
+from ipaddress import IPv6Address
 from urllib.parse import quote
 
 import ada_url
@@ -101,8 +102,17 @@ def normalise_domain(text: str) -> str:
 
 
 def domain_of(url: str) -> str:
-    """Return the host of a normalised URL, or an empty text if it has none, such as `mailto:cat@example.com`."""
-    return ada_url.URL(url).hostname.rstrip(".")
+    """Return the host of a normalised URL, or an empty text if it has none, such as `mailto:cat@example.com`.
+
+    An IPv6 address such as `[::ffff:203.0.113.9]` is returned as the IPv4 address to which it leads.
+    """
+    host = ada_url.URL(url).hostname
+    if host and not _HAS_SCHEME.match(url):  # the parser normalises the host only for a few schemes
+        with contextlib.suppress(ValueError):
+            host = ada_url.URL(f"http://{host}/").hostname
+    if host.startswith("[::ffff:"):
+        return str(IPv6Address(host[1:-1]).ipv4_mapped or host)
+    return host.rstrip(".")
 
 
 def _check_host(href: str) -> None:

@@ -1,5 +1,6 @@
 """The page "Blocked domains", requested like from a browser without JavaScript."""
 
+import asyncio
 import re
 from datetime import timedelta
 from typing import Any
@@ -10,9 +11,15 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.dashboard.pages import change, follow, found, hidden_fields, save, shorten, text_of
+from tests.web.dashboard.undo import EVIL, GOOD
+from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.sessions import Sessions
+from urlshortener.links import service
+from urlshortener.principal import Role, admin_of
 
 PAGE = "/ui/blocked-domains"
 URLS = "/api/v1/urls"
+SOONER, LATER = "2090-01-01T00:00:00Z", "2099-01-01T00:00:00Z"
 
 
 async def submit(browser: httpx.AsyncClient, **fields: str) -> httpx.Response:
@@ -45,6 +52,7 @@ async def test_new_links_are_rejected_until_the_domain_is_unblocked(
 async def test_the_list_leads_to_blocking_a_domain_and_then_to_disabling_its_links(browser: httpx.AsyncClient) -> None:
     for code, host in {"bad": "evil.example", "worse": "shop.evil.example", "good": "example.com"}.items():
         await shorten(browser, f"https://{host}/", code=code)
+    assert follow(await browser.get("/ui/links/worse"), "Block this domain…") == f"{PAGE}?domain=shop.evil.example"
     form = await browser.get(follow(await browser.get("/ui?domain=evil.example"), "Block this domain…"))
     assert 'value="evil.example"' in form.text
     page = await submit(browser, domain="evil.example")
@@ -120,7 +128,92 @@ async def test_a_link_that_still_redirects_can_be_edited(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient
 ) -> None:
     assert (await shortener.patch(f"{URLS}/active", json={"enabled": True, "title": "Spam"})).status_code == 200
-    assert follow(await browser.get("/ui/links/active"), "Block this domain…") == f"{PAGE}?domain=shop.evil.example"
+    assert "shop.evil.example is blocked. Blocking a domain does not" in text_of(await browser.get("/ui/links/active"))
+
+
+@pytest.mark.usefixtures("stopped")
+async def test_a_client_that_repeats_the_url_can_disable_a_link(shortener: httpx.AsyncClient) -> None:
+    for url, status in (("https://shop.evil.example/other", 422), ("https://shop.evil.example/", 200)):
+        assert (await shortener.patch(f"{URLS}/active", json={"url": url, "enabled": False})).status_code == status
+    assert (await shortener.head("/active")).status_code == 410
+
+
+@pytest.mark.usefixtures("stopped")
+async def test_concurrent_changes_cannot_reactivate_a_link_together(shortener: httpx.AsyncClient) -> None:
+    await shortener.patch(f"{URLS}/expired", json={"enabled": False})
+    changes = ({"enabled": True}, {"expires_at": None})
+    responses = await asyncio.gather(*(shortener.patch(f"{URLS}/expired", json=each) for each in changes))
+    assert sorted(response.status_code for response in responses) == [200, 422]
+    assert (await shortener.head("/expired")).status_code == 410
+
+
+@pytest.mark.parametrize(
+    ("fields", "values", "status"),
+    [
+        ({"url": EVIL, "starts_at": LATER}, {"starts_at": None}, 422),
+        ({"url": EVIL, "expires_at": SOONER}, {"expires_at": LATER}, 422),
+        ({"url": GOOD, "expires_at": LATER, "expired_url": EVIL}, {"expires_at": SOONER}, 422),
+        ({"url": GOOD, "expired_url": EVIL}, {"expires_at": LATER}, 422),
+        ({"url": EVIL, "starts_at": SOONER}, {"starts_at": LATER}, 200),
+        ({"url": EVIL}, {"expires_at": SOONER}, 200),
+        ({"url": GOOD, "expires_at": SOONER, "expired_url": EVIL}, {"expires_at": None}, 200),
+    ],
+)
+async def test_dates_can_only_shorten_the_time_in_which_a_link_leads_to_a_blocked_domain(
+    browser: httpx.AsyncClient,
+    shortener: httpx.AsyncClient,
+    fields: dict[str, str],
+    values: dict[str, Any],
+    status: int,
+) -> None:
+    assert (await shortener.post(URLS, json={"code": "cat", **fields})).status_code == 201
+    await submit(browser, domain="evil.example")
+    assert (await shortener.patch(f"{URLS}/cat", json=values)).status_code == status
+
+
+@pytest.mark.usefixtures("stopped")
+async def test_the_pages_say_why_a_restored_link_is_disabled(browser: httpx.AsyncClient) -> None:
+    restored = await browser.get((await change(browser, action="restore", code="deleted")).headers["Location"])
+    assert "Restored /deleted. Links to blocked domains are restored as disabled." in text_of(restored)
+    page = await browser.get("/ui/links/deleted")
+    assert "shop.evil.example is blocked. Change where this link leads" in text_of(page)
+    assert 'value="enable"' not in page.text
+
+
+async def test_an_error_in_a_later_batch_says_how_many_links_were_changed(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
+    for code, url in {"bad": EVIL, "cat": GOOD, "dog": GOOD}.items():
+        await shortener.post(URLS, json={"url": url, "code": code})
+        await change(browser, action="disable", code=code)
+        clock.advance(seconds=1)
+    await submit(browser, domain="evil.example")
+    path = "/ui/change?state=disabled"
+    page = await change(browser, path, action="enable", all="yes")
+    for _ in range(2):
+        page = await change(browser, path, **hidden_fields(page))
+    assert "Changed 2 links, but the next batch failed: /bad would lead" in text_of(page)
+
+
+async def test_the_page_says_that_it_does_not_cover_other_spaces(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
+) -> None:
+    assert "other spaces" not in (await submit(browser, domain="evil.example")).text
+    await ApiKeys(sessions._database, clock).create(admin_of("team"), "ci", Role.EDITOR)
+    assert "change --domain evil.example --disable" in text_of(await submit(browser, domain="evil.example"))
+
+
+async def test_an_undo_does_not_disable_a_link_whose_blocked_url_was_only_removed(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, clock: Clock
+) -> None:
+    await shortener.post(URLS, json={"code": "cat", "url": GOOD, "expired_url": EVIL})
+    clock.advance(hours=1)
+    await shortener.patch(f"{URLS}/cat", json={"expired_url": None})
+    await submit(browser, domain="evil.example")
+    undo = "/ui/activity/undo?" + urlencode({"name": "admin", "since": clock.at.isoformat()})
+    assert "incomplete=1" in (await browser.post(undo, data={})).headers["Location"]
+    assert (await shortener.head("/cat")).status_code == 307
 
 
 async def test_the_undo_of_activity_lists_links_to_a_blocked_domain_for_review(
@@ -168,6 +261,8 @@ async def test_a_domain_can_be_entered_as_a_url(browser: httpx.AsyncClient, type
         ("a.example b.example", "This is not a domain."),
         ("ana@evil.example", "This is not a domain."),
         ("a." * 200 + "example", "This is not a domain."),
+        ("203.0.113.0/24", "Enter one complete address."),
+        ("203.0.113", "Enter one complete address."),
         ("http://s.example/cat", "Enter the target of the link instead."),
     ],
 )

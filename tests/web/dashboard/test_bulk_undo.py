@@ -193,7 +193,7 @@ async def test_links_that_cannot_be_restored_are_listed(browser: httpx.AsyncClie
     text = text_of(await confirm(browser, await preview(browser, since)))
     assert "Undid the changes to 1 link." in text
     assert f"ended Target: {GOOD}" in text and "deleted (deleted)" in text and "revived (deleted)" in text
-    assert f"refused disabled Target: {EVIL}" in text and f"partly disabled Target: {GOOD}" in text
+    assert f"refused disabled Target: {EVIL}" in text and f"partly Target: {GOOD}" in text
 
 
 async def test_a_link_that_may_still_be_hijacked_is_listed_first(

@@ -1,5 +1,6 @@
 """The page on which admins block domains, so that no new link can lead to them."""
 
+import re
 from contextlib import suppress
 from urllib.parse import urlencode
 
@@ -23,6 +24,7 @@ from urlshortener.web.public_url import PublicUrl
 
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
+_ADDRESS_OR_RANGE = re.compile(r"[0-9.]+(/[0-9]{1,2})?")
 
 
 class BlockedDomainsPage:
@@ -77,6 +79,7 @@ class BlockedDomainsPage:
             is_in_file=blocking_domain in self._store.current.in_file,
             was_unblocked="unblocked" in request.query_params,
             link_count=link_count,
+            has_other_spaces=bool(blocking_domain) and await self._store.has_other_spaces(),
             disabled_count=await self._count_links(principal, disabled) if link_count != 0 else 0,
             max_count=_MAX_COUNTED_LINKS,
             typed=typed if blocking_domain or not domain else domain,
@@ -97,8 +100,10 @@ class BlockedDomainsPage:
 
 
 def _domain_to_block(text: str, own_hosts: OwnHosts) -> str:
-    """Like `_domain_in`, but reject a short link."""
+    """Like `_domain_in`, but reject this service's own address, and ranges of IP addresses."""
     domain = _domain_in(text)
+    if _ADDRESS_OR_RANGE.fullmatch(text) and text != domain:
+        raise InvalidUrl(Message("Ranges of IP addresses cannot be blocked. Enter one complete address."))
     try:
         own_hosts.check(normalise_url(_as_url(text)))
     except InvalidUrl:

@@ -1,7 +1,8 @@
 """The pages on which people change or delete many links, and restore or erase deleted ones."""
 
 import dataclasses
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from functools import partial
@@ -268,8 +269,10 @@ class ChangePages:
             count = await self._links.count_changes(principal, selection, change, own_hosts)
             if "total" not in form or count > parse_count(form["total"]):  # ask again if more links match by now
                 return await self._confirm(principal, view, form, count)
-        changed = await self._links.change_many(principal, selection, change, own_hosts, after)
-        count = parse_count(form.get("count", "0")) + changed.count
+        count = parse_count(form.get("count", "0"))
+        with _after_earlier_steps(count):
+            changed = await self._links.change_many(principal, selection, change, own_hosts, after)
+        count += changed.count
         if changed.next is None:
             return await self._finish(principal, view, form, count)
         total = max(parse_count(form["total"]), count)
@@ -299,6 +302,22 @@ class ChangePages:
 
     def _view(self, request: Request) -> ListView:
         return ListView.read(request.query_params, self._public_url.of(request.scope), reader_zone(request))
+
+
+@contextmanager
+def _after_earlier_steps(count: int) -> Iterator[None]:
+    """Add to the error of a step that earlier steps have already changed `count` links."""
+    try:
+        yield
+    except InvalidRequest as error:
+        if not count:
+            raise
+        detail = Message(
+            "Changed %(links)s, but the next batch failed: %(reason)s",
+            links=count_links(count),
+            reason=error_message(error),
+        )
+        raise InvalidBody(detail) from None
 
 
 def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:

@@ -240,6 +240,7 @@ class LinkPages:
             all_links=ListView(),
             undo_name_prefix=UNDO_NAME_PREFIX,
             domain=_domain(link.target),
+            blocked_domains=self._links.blocked_domains_of(link),
             origin=self._public_url.of(request.scope),
             zone=reader_zone(request),
             now=self._now(),

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from urllib.parse import parse_qsl, urlencode
@@ -65,7 +65,7 @@ from urlshortener.web.dashboard.utm_parameters import (
 )
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
-from urlshortener.web.translation import local_end
+from urlshortener.web.translation import local_end, translate
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _MAX_NAMED_LINKS = 3  # in a message
@@ -314,13 +314,16 @@ class ListPages:
         undoable = deleted or list(undo.versions)
         count = str(len(undoable)) if undoable else query.get("count", "")
         codes = undoable or query.getlist("changed")
-        existing: Collection[str] = ()  # anybody can send a URL with other text in the place of a code
+        existing: Mapping[str, Link] = {}  # anybody can send a URL with other text in the place of a code
         if 0 < len(codes) <= _MAX_NAMED_LINKS:
             with suppress(Unavailable):
                 existing = await self._links.get_many(principal, list(filter(is_link_key, codes)))
         tag = query.get("added", "")  # anybody can forge this too, so a listed link must have the tag
         is_listed = any(tag in link.tags for link in page.links if not codes or link.code in codes)
-        return message_of(action, count, existing if len(existing) == len(codes) else (), tag if is_listed else "")
+        message = message_of(action, count, existing if len(existing) == len(codes) else (), tag if is_listed else "")
+        if message and action == "restore" and any(map(self._links.blocked_domains_of, existing.values())):
+            return f"{message} {translate(Message('Links to blocked domains are restored as disabled.'))}"
+        return message
 
     async def _count(self, principal: Principal, view: ListView, page: LinkPage) -> int | None:
         """How many links match the filters. None without filters, and while the links cannot be counted."""
