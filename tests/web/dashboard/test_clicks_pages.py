@@ -20,13 +20,13 @@ from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.web.dashboard.clicks import reader, view
 
 
-async def test_a_filtered_page_shows_no_tables_that_the_filter_does_not_apply_to(campaign: httpx.AsyncClient) -> None:
+async def test_a_filtered_page_labels_the_tables_that_the_filter_does_not_apply_to(campaign: httpx.AsyncClient) -> None:
     filtered = await campaign.get("/ui/clicks?source=direct")
-    assert re.findall("<caption>([^<]+)", filtered.text) == ["Most clicked links", "Referrer"]
-    assert "Other breakdowns are hidden" in text_of(filtered)
+    assert "Referrer all clicks" in text_of(filtered) and "Country all clicks" in text_of(filtered)
+    assert "Most clicked links all clicks" not in text_of(filtered)
     [url] = re.findall('href="([^"]*)" aria-label="Remove the filter', filtered.text)
     unfiltered = await campaign.get(html.unescape(url))
-    assert {"Most clicked links", "Referrer", "Country"} <= set(re.findall("<caption>([^<]+)", unfiltered.text))
+    assert "Country" in text_of(unfiltered) and "Country all clicks" not in text_of(unfiltered)
 
 
 @pytest.mark.parametrize(("path", "expected"), [("/ui/clicks", ["cat", "fox"]), ("/ui/tags/spring%20sale", ["cat"])])
