@@ -47,6 +47,7 @@ from urlshortener.web.dashboard.accounts.people_page import PeoplePages
 from urlshortener.web.dashboard.accounts.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.accounts.sign_in import SignIn
 from urlshortener.web.dashboard.activity.page import ActivityPage
+from urlshortener.web.dashboard.activity.row_undo import UNDO_ROW, RowUndo
 from urlshortener.web.dashboard.activity.undo_page import SKIP, UndoPage
 from urlshortener.web.dashboard.blocked_domains_page import BlockedDomainsPage
 from urlshortener.web.dashboard.branding_page import BrandingPage
@@ -125,6 +126,7 @@ def dashboard_routes(
         sign_in.protect(PEOPLE, people_pages.submit, "POST", Role.ADMIN),
         sign_in.protect(ACTIVITY, activity.show, role=Role.ADMIN),
         sign_in.protect(ACTIVITY, activity.submit, "POST", Role.ADMIN),
+        sign_in.protect(UNDO_ROW, RowUndo(links, public_url, now).submit, "POST", Role.ADMIN),
         sign_in.protect(UNDO, undo.show, role=Role.ADMIN),
         sign_in.protect(UNDO, undo.submit, "POST", Role.ADMIN),
         sign_in.protect(SKIP, undo.toggle_skipped, "POST", Role.ADMIN),

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from heapq import nlargest
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
 from starlette.datastructures import QueryParams
@@ -28,11 +28,13 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity.rows import AccountEntry, ActivityRows, Entry, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
-from urlshortener.web.dashboard.forms import read_form
+from urlshortener.web.dashboard.forms import COUNT, read_form
 from urlshortener.web.dashboard.links.change_pages import message_of
 from urlshortener.web.dashboard.links.list_view import code_or_text
 from urlshortener.web.dashboard.render import may_be_forged, page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
+
+MAX_LINKS_TO_REVIEW = 10  # named after the undo of a row
 
 _SEARCHED_CHANGES = 30  # of each link, to find out who has set a URL
 _MAX_NAME_LENGTH = 320
@@ -57,12 +59,18 @@ class _View:
         before = parse_change_cursor(query.get("before", ""))
         return cls(name, code if is_link_key(code) and not name else "", before, "each" in query)
 
-    def url(self, **changes: Any) -> str:
-        """Return the URL of this view, with some fields replaced."""
+    def url(self, path: str = ACTIVITY, **changes: Any) -> str:
+        """Return a URL with the query of this view, with some fields replaced."""
         view = replace(self, **changes)
         before, each = view.before and format_change_cursor(view.before), "1" if view.shows_each else ""
         query = {"name": view.name, "link": view.code, "before": before, "each": each}
-        return f"{ACTIVITY}?{urlencode({parameter: value for parameter, value in query.items() if value})}"
+        return f"{path}?{urlencode({parameter: value for parameter, value in query.items() if value})}"
+
+
+class _RowUndoResult(NamedTuple):
+    undone: int
+    skipped: int
+    review: Sequence[str]  # the codes of the first skipped links
 
 
 class ActivityPage:
@@ -101,6 +109,7 @@ class ActivityPage:
             name=name,
             message=is_link_key(result.get("code", "")) and message_of(result.get("done", ""), "1", [result["code"]]),
             has_failed=result.get("done") in ("undo_incomplete", "undo_failed"),
+            row_undo=await self._result_of_row_undo(principal, result),
             names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
@@ -114,6 +123,14 @@ class ActivityPage:
             describe_account_change=describe_account_change,
             zone=reader_zone(request),
         )
+
+    async def _result_of_row_undo(self, principal: Principal, query: QueryParams) -> _RowUndoResult | None:
+        """Read the result that `RowUndo` has added to the URL."""
+        counts = query.get("undone", ""), query.get("skipped", "")
+        if not all(map(COUNT.fullmatch, counts)):
+            return None
+        codes = list(filter(is_link_key, query.getlist("review")))[:MAX_LINKS_TO_REVIEW]
+        return _RowUndoResult(int(counts[0]), int(counts[1]), sorted(await self._links.get_many(principal, codes)))
 
     async def _find(self, request: Request, principal: Principal, view: _View) -> tuple[_View, ActivityRows]:
         """Return the view with the full name, and its rows. The name of a key may be typed without its prefix."""

@@ -26,6 +26,7 @@ from urlshortener.web.dashboard.render import may_be_forged, reader_zone, redire
 from urlshortener.web.public_url import PublicUrl
 
 SKIP = f"{UNDO}/skip"
+YEARS = range(1970, 9000)  # other years may overflow when they are converted to a time zone
 
 _MAX_SHOWN_PLANS = 20
 _MAX_LISTED_FOR_REVIEW = 20
@@ -34,7 +35,6 @@ _MAX_SKIPPED = 20
 _CODE_SEPARATOR = "#"  # no code contains it
 _MAX_PAUSE = timedelta(minutes=2)  # a longer one ends a burst of actions
 _ENTRIES_PER_READ, _MAX_READS = 100, 10  # to find the start of a burst
-_YEARS = range(1970, 9000)  # other years may overflow when they are converted to a time zone
 
 
 class _Outcome(Enum):
@@ -195,7 +195,8 @@ class UndoPage:
         progress = progress.after(step, await self._undo.apply(scope, step, self._public_url.own_hosts(request.scope)))
         if progress.cursor is None:
             return redirect(f"{_url(scope)}&{urlencode(progress.fields)}")
-        response = await render("undo_progress.html", action=_url(scope), progress=progress)
+        count = progress.disabled + progress.undone + progress.incomplete
+        response = await render("undo_progress.html", action=_url(scope), fields=progress.fields, count=count)
         response.headers["HX-Push-Url"] = "false"
         return response
 
@@ -227,7 +228,7 @@ def _read_scope(request: Request, principal: Principal) -> UndoScope:
         since = parse_time(request.query_params.get("since", ""), reader_zone(request), is_end=False)
     except ValueError:
         since = None
-    if since is None or since.year not in _YEARS:
+    if since is None or since.year not in YEARS:
         raise InvalidParameter(Message("Enter a valid date and time."), "since")
     skipped = _parse_skipped(request.query_params.get("skip", "").split(_CODE_SEPARATOR))
     return UndoScope(read_name(request), since.astimezone(UTC), principal, skipped)

@@ -1,0 +1,83 @@
+"""Undoes only the changes in one combined row of the page "Activity"."""
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from urllib.parse import urlencode
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from urlshortener.errors import InvalidBody
+from urlshortener.links.range_undo import FIELDS, ChangeRange, RangeStep, RangeUndo
+from urlshortener.links.service import LinkService
+from urlshortener.messages import Message
+from urlshortener.principal import Principal
+from urlshortener.web.dashboard import ACTIVITY
+from urlshortener.web.dashboard.activity.page import MAX_LINKS_TO_REVIEW, format_change_cursor, parse_change_cursor
+from urlshortener.web.dashboard.activity.undo_page import YEARS
+from urlshortener.web.dashboard.forms import parse_count, read_fields
+from urlshortener.web.dashboard.render import redirect, render
+from urlshortener.web.public_url import PublicUrl
+
+UNDO_ROW = f"{ACTIVITY}/undo-row"
+
+_RANGE_FIELDS = "author", "field", "since", "until"
+
+
+@dataclass(frozen=True, slots=True)
+class _Progress:
+    """The numbers of links so far. They are kept in the form, and finally in the URL."""
+
+    undone: int
+    skipped: int
+    review: Sequence[str]  # the codes of the first skipped links
+
+    @classmethod
+    def read(cls, fields: Sequence[tuple[str, str]]) -> "_Progress":
+        """Raises InvalidBody."""
+        undone, skipped = (parse_count(dict(fields).get(name, "0")) for name in ("undone", "skipped"))
+        return cls(undone, skipped, [code for name, code in fields if name == "review"])
+
+    def after(self, step: RangeStep) -> "_Progress":
+        review = [*self.review, *step.skipped][:MAX_LINKS_TO_REVIEW]
+        return _Progress(self.undone + len(step.undone), self.skipped + len(step.skipped), review)
+
+    @property
+    def fields(self) -> Sequence[tuple[str, object]]:
+        return [("undone", self.undone), ("skipped", self.skipped), *(("review", code) for code in self.review)]
+
+
+class RowUndo:
+    """The form has the fields of a ChangeRange. The query of the URL is the view of "Activity" to return to."""
+
+    def __init__(self, links: LinkService, public_url: PublicUrl, now: Callable[[], datetime]) -> None:
+        self._links = links
+        self._public_url = public_url
+        self._now = now
+
+    async def submit(self, request: Request, principal: Principal) -> Response:
+        """Do the next step. With JavaScript, the page that shows the progress submits its form at once to continue."""
+        fields = await read_fields(request)
+        form, progress = dict(fields), _Progress.read(fields)
+        undo = RangeUndo(self._links, principal, self._public_url.own_hosts(request.scope), self._now())
+        step = await undo.step(_read_range(form), parse_change_cursor(form.get("cursor", "")))
+        progress = progress.after(step)
+        if step.next is None:
+            return redirect(f"{ACTIVITY}?{urlencode([*request.query_params.multi_items(), *progress.fields])}")
+        state = [*((name, form[name]) for name in _RANGE_FIELDS), ("cursor", format_change_cursor(step.next))]
+        action = f"{UNDO_ROW}?{request.query_params}"
+        fields_of_next_step = [*state, *progress.fields]
+        response = await render("undo_progress.html", action=action, fields=fields_of_next_step, count=progress.undone)
+        response.headers["HX-Push-Url"] = "false"
+        return response
+
+
+def _read_range(form: Mapping[str, str]) -> ChangeRange:
+    """Raises InvalidBody."""
+    with suppress(KeyError, ValueError, OverflowError):
+        since, until = (datetime.fromisoformat(form[name]).astimezone(UTC) for name in ("since", "until"))
+        if form["field"] in FIELDS and since.year in YEARS and until.year in YEARS:
+            return ChangeRange(form["author"], form["field"], since, until)
+    raise InvalidBody(Message("The form is not complete."))

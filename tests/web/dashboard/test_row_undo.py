@@ -1,0 +1,151 @@
+"""A combined row of the page "Activity" can be undone without the later actions of its author."""
+
+import html
+import re
+from collections.abc import Mapping
+from datetime import UTC, datetime
+
+import httpx
+import pytest
+
+from tests.web.conftest import Clock, Links
+from tests.web.dashboard.pages import follow, text_of
+from tests.web.dashboard.undo import COLLEAGUE, EVIL, INTRUDER, NO_HOSTS, create, live_links
+from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.link import NO_CHANGE, Change
+from urlshortener.principal import ADMIN, Principal
+
+PATH = "/ui/activity/undo-row"
+CODES = [f"link{number}" for number in range(5)]
+DISABLE, DELETE = BulkChange(enabled=False), BulkChange(delete=True)
+END = datetime(2099, 1, 1, tzinfo=UTC)
+
+Form = tuple[str, Mapping[str, list[str]]]
+
+
+def forms_of(page: httpx.Response) -> list[Form]:
+    """Return the URL and the fields of each form that undoes a row, newest first."""
+    forms: list[Form] = []
+    for url, content in re.findall(rf'method="post" action="({PATH}[^"]*)"(.*?)</form>', page.text, re.DOTALL):
+        fields: dict[str, list[str]] = {}
+        for name, value in re.findall(r'name="(\w+)" value="([^"]*)"', content):
+            fields.setdefault(name, []).append(html.unescape(value))
+        forms.append((html.unescape(url), fields))
+    return forms
+
+
+async def send(browser: httpx.AsyncClient, form: Form) -> httpx.Response:
+    """Send a form, and that of each page that shows the progress."""
+    page = await browser.post(form[0], data=form[1], follow_redirects=True)
+    return await send(browser, forms_of(page)[0]) if "<progress" in page.text else page
+
+
+async def change_all(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, change: BulkChange, by: Principal = INTRUDER
+) -> Form:
+    """Change the links in CODES, and return the form that undoes this."""
+    await links.service.change_many(by, CODES, change, NO_HOSTS)
+    clock.advance(minutes=5)
+    return forms_of(await browser.get("/ui/activity"))[0]
+
+
+@pytest.mark.parametrize(
+    "change", [DISABLE, DELETE, BulkChange(expires_at=END), BulkChange(add_tags=("b",)), BulkChange(remove_tags=("a",))]
+)
+async def test_a_bulk_change_is_undone_and_later_actions_are_kept(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, change: BulkChange
+) -> None:
+    await create(links, clock, *CODES, "other")
+    before = await live_links(links, *CODES)
+    form = await change_all(browser, links, clock, change)
+    await links.service.change_many(INTRUDER, ["other"], change, NO_HOSTS)
+    later = await live_links(links, "other")
+    for _ in range(2):
+        assert "Undid the changes to 5 links." in text_of(await send(browser, form))
+        assert await live_links(links, *CODES, "other") == {**before, **later}
+
+
+async def test_a_request_is_undone_completely_although_the_row_shows_a_part(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    codes = [f"link{number}" for number in range(300)]
+    await create(links, clock, *codes)
+    await links.service.change_many(INTRUDER, codes, DISABLE, NO_HOSTS)
+    clock.advance(minutes=1)
+    page = await browser.get("/ui/activity?name=ci")
+    assert "disabled at least 250 links" in text_of(page)
+    result = await send(browser, forms_of(page)[0])
+    assert "Activity of key ci" in text_of(result) and "Undid the changes to 300 links." in text_of(result)
+    assert all(link.enabled for link in (await live_links(links, *codes)).values())
+
+
+async def test_a_link_that_was_disabled_again_stays_disabled(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES)
+    form = await change_all(browser, links, clock, DISABLE)
+    for enabled in (True, False):
+        await links.service.update(COLLEAGUE, "link1", Change(enabled=enabled), NO_HOSTS)
+    page = await send(browser, form)
+    assert "Undid the changes to 4 links. Could not undo the change to 1 link." in text_of(page)
+    assert follow(page, "/link1") == "/ui/activity?link=link1"
+    assert not (await links.service.get(ADMIN, "link1")).enabled
+
+
+@pytest.mark.parametrize("change", [DISABLE, DELETE])
+@pytest.mark.parametrize(("author", "status"), [(INTRUDER, 410), (ADMIN, 307)])
+async def test_a_target_that_the_author_has_set_is_activated_only_if_that_was_the_admin(
+    *,
+    browser: httpx.AsyncClient,
+    shortener: httpx.AsyncClient,
+    links: Links,
+    clock: Clock,
+    change: BulkChange,
+    author: Principal,
+    status: int,
+) -> None:
+    await create(links, clock, *CODES)
+    await links.service.update(author, "link1", Change(EVIL), NO_HOSTS)
+    clock.advance(minutes=1)
+    await send(browser, await change_all(browser, links, clock, change, author))
+    assert [(await shortener.head(path)).status_code for path in ("/link0", "/link1")] == [307, status]
+
+
+@pytest.mark.parametrize("change", [DISABLE, DELETE])
+async def test_links_to_a_blocked_domain_are_skipped(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, change: BulkChange
+) -> None:
+    await create(links, clock, *CODES)
+    form = await change_all(browser, links, clock, change)
+    links.blocked_domains.in_file = frozenset({"example.com"})
+    assert "Could not undo the change to 5 links." in text_of(await send(browser, form))
+
+
+async def test_a_restored_link_is_deleted_again_unless_it_was_edited(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES)
+    await change_all(browser, links, clock, DELETE, ADMIN)
+    form = await change_all(browser, links, clock, BulkChange(restore=True))
+    await links.service.update(COLLEAGUE, "link1", Change(title="In use"), NO_HOSTS)
+    await links.service.purge(ADMIN, "link2")
+    await send(browser, form)
+    assert list(await live_links(links, *CODES)) == ["link1"]
+
+
+async def test_a_link_that_was_deleted_again_stays_deleted(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES)
+    form = await change_all(browser, links, clock, DELETE)
+    await links.service.restore(COLLEAGUE, "link1", NO_CHANGE, NO_HOSTS)
+    await links.service.delete(COLLEAGUE, "link1")
+    await send(browser, form)
+    assert {*CODES} - {*await live_links(links, *CODES)} == {"link1"}
+
+
+@pytest.mark.parametrize("fields", [{"field": "target"}, {"since": "soon"}, {"until": "9999-12-31T23:59:59.999999Z"}])
+async def test_an_invalid_form_is_rejected(browser: httpx.AsyncClient, fields: Mapping[str, str]) -> None:
+    valid = {"author": "admin", "field": "enabled", "since": END.isoformat(), "until": END.isoformat()}
+    assert (await browser.post(PATH, data=valid)).status_code == 303
+    assert "The form is not complete." in text_of(await browser.post(PATH, data={**valid, **fields}))
