@@ -149,6 +149,15 @@ def roles_for(method: str, path: str) -> set[Role]:
     return {Role.EDITOR, Role.ADMIN}
 
 
+async def test_the_documentation_names_the_roles_of_every_operation(app: Any) -> None:
+    async with client_for(app) as client:
+        paths = (await client.get("/openapi.json")).json()["paths"]
+        for method, path in await documented_operations(client):
+            description = paths[path][method.lower()]["responses"]["403"]["description"]
+            assert {role for role in Role if f"`{role}`" in description} == roles_for(method, path), (method, path)
+        assert "must have the role <code>viewer</code>" in (await client.get("/docs")).text
+
+
 @pytest.mark.parametrize("role", Role)
 @pytest.mark.parametrize(("space_of_key", "space"), [("", ""), ("team", "team"), ("team", ""), ("", "team")])
 async def test_every_operation_accepts_exactly_the_roles_that_it_needs_in_their_own_space(

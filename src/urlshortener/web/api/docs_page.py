@@ -28,7 +28,7 @@ def _routes(document: Mapping[str, Any], schemas: Mapping[str, Any]) -> Iterator
                 "anchor": operation["operationId"],
                 "summary": operation["summary"],
                 "description": operation.get("description", ""),
-                "needs_key": bool(operation.get("security")),
+                "roles": operation["responses"].get("403", {}).get("description", ""),
                 "parameters": [_parameter(parameter) for parameter in operation.get("parameters", [])],
                 "body": _body(operation.get("requestBody"), schemas),
                 "answers": [

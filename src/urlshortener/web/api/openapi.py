@@ -33,8 +33,9 @@ def document(app: FastAPI, routes: Sequence[BaseRoute]) -> dict[str, Any]:
     components["securitySchemes"] = SECURITY_SCHEMES
     components["schemas"]["Problem"] = PROBLEM_SCHEMA
     for operations in generated["paths"].values():
-        for operation in operations.values():
+        for method, operation in operations.items():
             _use_docstring(operation)
+            _name_roles(method, operation)
             _remove_validation_error(operation["responses"])
     for unused in ("HTTPValidationError", "ValidationError"):
         components["schemas"].pop(unused, None)
@@ -48,6 +49,21 @@ def _use_docstring(operation: dict[str, Any]) -> None:
     operation["summary"] = summary.removesuffix(".")
     if description:
         operation["description"] = description
+
+
+def _name_roles(method: str, operation: dict[str, Any]) -> None:
+    """Say in the description of the response 403 which roles may use an operation. The services enforce them."""
+    if "403" not in operation["responses"]:
+        return
+    if operation["tags"][0] in ("keys", "people"):
+        roles = "`admin`"
+    elif method == "get":
+        roles = "`viewer`, `editor` or `admin`"
+    elif operation["operationId"] in ("createLink", "createLinks"):
+        roles = "`creator`, `editor` or `admin`"
+    else:
+        roles = "`editor` or `admin`"
+    operation["responses"]["403"]["description"] = f"The API key must have the role {roles}."
 
 
 def _remove_validation_error(responses: dict[str, Any]) -> None:
