@@ -299,9 +299,6 @@ class FakeLinkRepository:
         self._listened.clear()
         self._listening.set_exception(RuntimeError("unexpected"))
 
-    async def ping(self) -> None:
-        await self._called("ping")
-
     async def close(self) -> None:
         pass
 

@@ -301,9 +301,7 @@ async def test_reads_from_a_hanging_server_fail_soon_and_succeed_again_when_it_c
         await asyncio.to_thread(own_postgresql.pause)
         try:
             async with time_limit(1.5):
-                answers = await asyncio.gather(
-                    *(store.find_many(["cat"]) for _ in range(20)), store.ping(), return_exceptions=True
-                )
+                answers = await asyncio.gather(*(store.find_many(["cat"]) for _ in range(20)), return_exceptions=True)
             assert all(isinstance(answer, StoreUnavailable) for answer in answers)
         finally:
             await asyncio.to_thread(own_postgresql.resume)

@@ -276,10 +276,6 @@ async def test_an_empty_batch_has_an_empty_result(store: SqlLinkRepository) -> N
     assert await store.find_many([]) == {}
 
 
-async def test_ping_succeeds(store: SqlLinkRepository) -> None:
-    await store.ping()
-
-
 async def test_a_cancelled_caller_does_not_cancel_the_write(store: SqlLinkRepository) -> None:
     for n in range(5):
         caller = asyncio.create_task(store.add_many([draft(f"code-{n}")]))

@@ -199,7 +199,6 @@ class Services:
             await self.resolver.start()
             stack.push_async_callback(self.resolver.stop)
             stack.push_async_callback(self.links.stop)
-            await _wait_for("links", stores.links.ping)
             await _wait_for("links", stores.blocked_domains.reload)
             # Start this before waiting for the analytics store, because links can be created without it.
             reloading = asyncio.create_task(stores.blocked_domains.reload_regularly(), name="blocked domains")

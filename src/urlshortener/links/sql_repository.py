@@ -370,9 +370,6 @@ class SqlLinkRepository:
     async def listen(self, listener: ChangeListener) -> None:
         await self._database.listen(listener)
 
-    async def ping(self) -> None:
-        await self._database.read(lambda connection: fetch_all(connection, select(1)))
-
     async def close(self) -> None:
         await self._database.close()
 
