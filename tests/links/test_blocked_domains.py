@@ -64,6 +64,7 @@ def test_links_to_blocked_domains_and_their_subdomains_are_rejected(path: Path) 
         "http://localhost/",
         "https://example.com/",
         "mailto:cat@evil.example",
+        "http://not<valid.example/",
         "http://[::ffff:1:cb00:7109]/",
         "app://not%20a%2Fhost/",
     ]

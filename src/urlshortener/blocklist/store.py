@@ -68,7 +68,7 @@ class BlockedDomainStore:
         return [BlockedDomain(*row) for row in await self._database.read(partial(fetch_all, statement=statement))]
 
     async def has_other_spaces(self) -> bool:
-        """Return whether other spaces may have links. Only API keys can create links there, and are never deleted."""
+        """Return whether other spaces may have links. Only keys can create links there, and keys are never deleted."""
         statement = select(api_keys.c.space).where(api_keys.c.space != FIRST_SPACE).limit(1)
         return bool(await self._database.read(partial(fetch_all, statement=statement)))
 

@@ -15,6 +15,7 @@ from urlshortener.links.tags import MAX_TAGS
 
 URL_FIELDS = frozenset({"target", "expired_url"})
 DATE_FIELDS = ("starts_at", "expires_at")
+SEARCHED_CHANGES = 30  # how much of the history of a link is read to undo a change
 
 _FIELDS = frozenset(field.name for field in fields(Change))
 

@@ -31,6 +31,7 @@ from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.resolver import PAGE_SECONDS, LinkResolver, timeout_as_unavailable
+from urlshortener.links.reversal import DATE_FIELDS, URL_FIELDS
 from urlshortener.links.selection import (
     ACTIVE,
     ALL,
@@ -49,8 +50,7 @@ from urlshortener.principal import Principal, Role
 _MAX_COMPARED = 100  # how many links with the same target are considered for reuse, newest first
 MAX_LISTED_TAGS = 1_000
 MAX_CREATED_TAGS = 1_000  # in each space; concurrent requests may exceed it slightly
-_ACTIVATING_FIELDS = frozenset({"enabled", "starts_at", "expires_at"})
-_MAX_ATTEMPTS = 3  # to change a link that somebody else changes at the same time
+_MAX_RETRIES = 2  # for a link that somebody else changes at the same time
 _STEP_SECONDS = 0.002  # a usual link is validated in microseconds, but one with a huge host name takes 10 ms
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
 
@@ -209,19 +209,21 @@ class LinkService:
         principal.require(Role.EDITOR)
         if change == NO_CHANGE:
             raise InvalidBody(Message("The body must contain at least one field."))
-        for _ in range(_MAX_ATTEMPTS - 1 if version is None else 0):
-            with suppress(LinkChanged):
-                return await self._update(principal, code, change, own_hosts, None)
+        if version is None:  # `_update` may still detect a concurrent change
+            for _ in range(_MAX_RETRIES):
+                with suppress(LinkChanged):
+                    return await self._update(principal, code, change, own_hosts, None)
         return await self._update(principal, code, change, own_hosts, version)
 
     async def _update(
         self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts, version: int | None
     ) -> Link:
-        """Even without a `version`, this raises LinkChanged if a link to a blocked domain is changed concurrently."""
+        """Check and write a change. A link to a blocked domain must still have the version that was checked."""
         now = self._now()
-        current = await self._find_any(principal, code) if change.values.keys() & _ACTIVATING_FIELDS else None
+        may_add_redirects = change.enabled is True or change.values.keys() & {*URL_FIELDS, *DATE_FIELDS}
+        current = await self._find_any(principal, code) if may_add_redirects else None
         blocked = self._blocked_domains.blocked_urls(current) if current and not current.is_deleted else {}
-        # Some clients send all fields. They must still be able to disable a link to a blocked domain.
+        # Some clients send all fields. They must still be able to edit or disable a link to a blocked domain.
         values = {name: value for name, value in change.values.items() if (name, value) not in blocked.items()}
         change = self._validator.check_change(Change(**values), own_hosts, now)
         _check_new_order(current, change)
@@ -536,7 +538,7 @@ async def _in_steps(*items: Iterable[Any]) -> AsyncIterator[tuple[Any, ...]]:
 
 def _check_new_order(link: Link | None, change: Change) -> None:
     """Reject a change after which the link would end before it starts."""
-    if link and change.values.keys() & {"starts_at", "expires_at"}:
+    if link and change.values.keys() & DATE_FIELDS:
         changed = dataclasses.replace(link, **change.values)
         check_order(changed.starts_at, changed.expires_at)
 

@@ -106,9 +106,10 @@ def domain_of(url: str) -> str:
 
     An IPv6 address such as `[::ffff:203.0.113.9]` is returned as the IPv4 address to which it leads.
     """
-    host = ada_url.URL(url).hostname
-    if host and not _HAS_SCHEME.match(url):  # the parser normalises the host only for a few schemes
-        with contextlib.suppress(ValueError):
+    host = ""
+    with contextlib.suppress(ValueError):  # another program may have stored the URL
+        host = ada_url.URL(url).hostname
+        if host and not _HAS_SCHEME.match(url):  # the parser normalises the host only for a few schemes
             host = ada_url.URL(f"http://{host}/").hostname
     if host.startswith("[::ffff:"):
         return str(IPv6Address(host[1:-1]).ipv4_mapped or host)

@@ -133,6 +133,9 @@ async def test_a_link_that_still_redirects_can_be_edited(
 
 @pytest.mark.usefixtures("stopped")
 async def test_a_client_that_repeats_the_url_can_disable_a_link(shortener: httpx.AsyncClient) -> None:
+    assert (
+        await shortener.patch(f"{URLS}/active", json={"url": "https://shop.evil.example/", "title": "x"})
+    ).is_success
     for url, status in (("https://shop.evil.example/other", 422), ("https://shop.evil.example/", 200)):
         assert (await shortener.patch(f"{URLS}/active", json={"url": url, "enabled": False})).status_code == status
     assert (await shortener.head("/active")).status_code == 410
@@ -176,7 +179,7 @@ async def test_the_pages_say_why_a_restored_link_is_disabled(browser: httpx.Asyn
     restored = await browser.get((await change(browser, action="restore", code="deleted")).headers["Location"])
     assert "Restored /deleted. Links to blocked domains are restored as disabled." in text_of(restored)
     page = await browser.get("/ui/links/deleted")
-    assert "shop.evil.example is blocked. Change where this link leads" in text_of(page)
+    assert "shop.evil.example is blocked. Change the URL" in text_of(page)
     assert 'value="enable"' not in page.text
 
 
