@@ -22,11 +22,13 @@ from urlshortener.web.dashboard.clicks import reader, view
 
 async def test_a_filtered_page_labels_the_tables_that_the_filter_does_not_apply_to(campaign: httpx.AsyncClient) -> None:
     filtered = await campaign.get("/ui/clicks?source=direct")
-    assert "Referrer all clicks" in text_of(filtered) and "Country all clicks" in text_of(filtered)
-    assert "Most clicked links all clicks" not in text_of(filtered)
+    assert "Referrer without the filter" in text_of(filtered) and "Country without the filter" in text_of(filtered)
+    assert "Most clicked links without the filter" not in text_of(filtered)
+    shown_at_once = filtered.text.partition('<details id="unfiltered">')[0]
+    assert re.findall("<caption>([^<]+)", shown_at_once) == ["Most clicked links", "Referrer"]
     [url] = re.findall('href="([^"]*)" aria-label="Remove the filter', filtered.text)
     unfiltered = await campaign.get(html.unescape(url))
-    assert "Country" in text_of(unfiltered) and "Country all clicks" not in text_of(unfiltered)
+    assert "Country" in text_of(unfiltered) and "Country without the filter" not in text_of(unfiltered)
 
 
 @pytest.mark.parametrize(("path", "expected"), [("/ui/clicks", ["cat", "fox"]), ("/ui/tags/spring%20sale", ["cat"])])
