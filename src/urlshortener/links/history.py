@@ -21,6 +21,12 @@ class LinkChange:
     """The values of each changed field of Link before and after the change. Times are text (RFC 3339)."""
 
     @property
+    def changed_tags(self) -> Mapping[str, bool]:
+        """The tags that were added (True) or removed (False)."""
+        old, new = self.fields.get("tags", ((), ()))
+        return {tag: tag in new for tag in {*old} ^ {*new}}
+
+    @property
     def replaced_tag(self) -> tuple[str, str | None] | None:
         """The old and the new tag, if the change could be a rename. There is no new tag if it could be a merge."""
         old, new = map(set, self.fields.get("tags", ((), ())))

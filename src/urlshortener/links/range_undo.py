@@ -8,27 +8,35 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from urlshortener.errors import InvalidRequest
+from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkChange, LinkHistory
 from urlshortener.links.link import NO_CHANGE, Link, added_redirects
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.reversal import find_earlier_urls, is_undone, plan_reversal, was_changed_again
+from urlshortener.links.reversal import SEARCHED_CHANGES, find_earlier_urls, is_undone, plan_reversal
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 
-FIELDS = frozenset({"enabled", "deleted_at", "expires_at", "tags", "title"})
-
+_FIELDS = frozenset({"enabled", "deleted_at", "expires_at", "tags", "title"})
 _CHANGES_PER_STEP = 50
-_SEARCHED_CHANGES = 30  # of each link
 
 
 @dataclass(frozen=True, slots=True)
 class ChangeRange:
-    """The changes by `author` that set only `field`, which is one of FIELDS. Both times are inclusive."""
+    """The changes by `author` that set only `field`. Both times are inclusive."""
 
     author: str
     field: str
     since: datetime
     until: datetime
+
+    @property
+    def can_be_undone(self) -> bool:
+        """False for URLs, and for the changes of a bulk undo, which has probably disabled an intruder's links."""
+        return self.field in _FIELDS and bool(self.author) and not self.author.startswith(UNDO_NAME_PREFIX)
+
+    def includes(self, change: LinkChange) -> bool:
+        is_in_time = self.since <= change.changed_at <= self.until
+        return is_in_time and change.changed_by == self.author and change.fields.keys() == {self.field}
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,78 +50,86 @@ class RangeStep:
 
 @dataclass(frozen=True, slots=True)
 class RangeUndo:
-    """Works in short steps, each of which can be repeated. Raises the Forbidden and Unavailable errors of LinkService.
+    """Undoes a ChangeRange in short steps, each of which can be repeated. Raises Forbidden or Unavailable.
 
-    A link is skipped if the field was changed again, if its old value is no longer allowed, or if it would redirect to
-    a URL that the author may have set. Admins are trusted with their own URLs.
+    A link is skipped if the field was changed again, if its old value is no longer allowed, or if it would redirect
+    again after the author has changed its URL. Admins are trusted with their own changes of URLs.
     """
 
     links: LinkService
     admin: Principal
+    changes: ChangeRange  # `can_be_undone` must be true
     own_hosts: OwnHosts
     now: datetime
 
-    async def step(self, changes: ChangeRange, before: ChangeCursor | None = None) -> RangeStep:
-        """Undo up to 50 changes, newest first."""
-        selection = ActivityFilter(changes.author, changes.since)
-        before = before or ChangeCursor(changes.until + timedelta.resolution, "", 0)
+    async def step(self, before: ChangeCursor | None = None) -> RangeStep:
+        """Undo the changes to up to 50 links, newest first. Each link appears in only one step."""
+        selection = ActivityFilter(self.changes.author, self.changes.since)
+        before = before or ChangeCursor(self.changes.until + timedelta.resolution, "", 0)
         found = await self.links.activity(self.admin, selection, _CHANGES_PER_STEP + 1, before)
-        entries = found[:_CHANGES_PER_STEP]
-        results = {
-            entry.code: await self._try_undo(entry)
-            for entry in entries
-            if entry.change.fields.keys() == {changes.field}
-        }
-        return RangeStep(
-            [code for code, has_succeeded in results.items() if has_succeeded],
-            [code for code, has_succeeded in results.items() if not has_succeeded],
-            entries[-1].cursor if len(found) > len(entries) else None,
-        )
+        entries = [entry for entry in found[:_CHANGES_PER_STEP] if self.changes.includes(entry.change)]
+        codes = {entry.code for entry in entries}
+        links = await self.links.get_many(self.admin, codes)
+        histories = await self.links.histories(self.admin, codes, SEARCHED_CHANGES)
+        undone, skipped = list[str](), list[str]()
+        for entry in entries:
+            link, history = links.get(entry.code), histories.get(entry.code)
+            if link and history and self._is_newest(entry, history):  # otherwise, it was purged or already handled
+                (undone if await self._try_undo(link, history) else skipped).append(entry.code)
+        has_more = len(found) > _CHANGES_PER_STEP
+        return RangeStep(undone, skipped, found[_CHANGES_PER_STEP - 1].cursor if has_more else None)
 
-    async def _try_undo(self, entry: ActivityEntry) -> bool:
-        """Return whether the field has its old value afterwards."""
+    def _is_newest(self, entry: ActivityEntry, history: LinkHistory) -> bool:
+        return not any(each.version > entry.change.version and self.changes.includes(each) for each in history.changes)
+
+    async def _try_undo(self, link: Link, history: LinkHistory) -> bool:
+        """Return whether the field has its value from before the range afterwards."""
+        if history.next is not None and history.changes[-1].changed_at >= self.changes.since:
+            return False  # too many changes to know that value
+        field, in_range = self.changes.field, list(filter(self.changes.includes, history.changes))
+        newest, oldest = in_range[0], in_range[-1]
+        change = replace(newest, fields={field: (oldest.fields[field][0], newest.fields[field][1])})
+        if _has_old_value(change, link, history):
+            return True
+        others = [each for each in history.changes if each.version > oldest.version and each not in in_range]
+        if any(_conflicts(change, each) for each in others):
+            return False
         try:
-            link = (await self.links.get_many(self.admin, [entry.code])).get(entry.code)
-            history = await self.links.history(self.admin, entry.code, _SEARCHED_CHANGES)
-            undo = self._undo_deletion_or_restore if "deleted_at" in entry.change.fields else self._undo_edit
-            return link is not None and await undo(entry.change, link, history)
-        except InvalidRequest:  # for example, the link has just been changed or purged
+            return await self._write(change, link, history)
+        except InvalidRequest:  # for example, the link has just been changed
             return False
 
-    async def _undo_edit(self, change: LinkChange, link: Link, history: LinkHistory) -> bool:
-        if is_undone(change, link, history):
-            return True
-        reversal = plan_reversal(change, link, history, self.now)
-        if not reversal.is_possible or not _is_latest(change, history):
-            return False
-        if not self._is_safe(link, replace(link, **reversal.change.values), history, change.changed_by):
-            return False
-        await self.links.update(self.admin, link.code, reversal.change, self.own_hosts, version=link.version)
-        return True
-
-    async def _undo_deletion_or_restore(self, change: LinkChange, link: Link, history: LinkHistory) -> bool:
-        was_deleted = change.fields["deleted_at"][0] is not None
-        if link.is_deleted == was_deleted:
-            return True
-        if was_deleted:
-            if link.version != change.version:  # somebody is using the restored link
+    async def _write(self, change: LinkChange, link: Link, history: LinkHistory) -> bool:
+        """Return False if the link must be skipped."""
+        if self.changes.field != "deleted_at":
+            undo = plan_reversal(change, link, history, self.now).change
+            if undo == NO_CHANGE or self._may_reactivate_hijack(link, replace(link, **undo.values), history):
                 return False
-            await self.links.delete(self.admin, link.code, version=link.version)
-            return True
-        if not _is_latest(change, history) or self.links.would_reach_blocked_domain(link, NO_CHANGE):
-            return False
-        if not self._is_safe(link, replace(link, deleted_at=None), history, change.changed_by):
-            return False
-        await self.links.restore(self.admin, link.code, NO_CHANGE, self.own_hosts, version=link.version)
+            await self.links.update(self.admin, link.code, undo, self.own_hosts, version=link.version)
+        elif link.is_deleted:
+            is_blocked = self.links.would_reach_blocked_domain(link, NO_CHANGE)
+            if is_blocked or self._may_reactivate_hijack(link, replace(link, deleted_at=None), history):
+                return False
+            await self.links.restore(self.admin, link.code, NO_CHANGE, self.own_hosts, version=link.version)
+        else:  # this fails if somebody has edited the link since it was restored
+            await self.links.delete(self.admin, link.code, version=change.version)
         return True
 
-    def _is_safe(self, before: Link, after: Link, history: LinkHistory, author: str) -> bool:
-        """Return False if a link would redirect again to a URL that the author may have hijacked."""
-        if author == self.admin.name or not added_redirects(before, after, self.now):
-            return True
-        return find_earlier_urls(before, history, author) == {}
+    def _may_reactivate_hijack(self, before: Link, after: Link, history: LinkHistory) -> bool:
+        if self.changes.author == self.admin.name or not added_redirects(before, after, self.now):
+            return False
+        earlier_urls = find_earlier_urls(before, history, self.changes.author)
+        return earlier_urls is None or bool(earlier_urls)
 
 
-def _is_latest(change: LinkChange, history: LinkHistory) -> bool:
-    """Whether the field is known not to have been changed again."""
-    return history.find(change.version) is not None and not was_changed_again(change, history)
+def _has_old_value(change: LinkChange, link: Link, history: LinkHistory) -> bool:
+    if "deleted_at" in change.fields:
+        return link.is_deleted == bool(change.fields["deleted_at"][0])
+    return is_undone(change, link, history)
+
+
+def _conflicts(change: LinkChange, other: LinkChange) -> bool:
+    """Whether both changes set the same field. For tags, they must add or remove the same tag."""
+    if "tags" in change.fields:
+        return bool(change.changed_tags.keys() & other.changed_tags.keys())
+    return bool(change.fields.keys() & other.fields.keys())

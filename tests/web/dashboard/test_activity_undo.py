@@ -185,7 +185,7 @@ async def test_restoring_can_remove_an_intruders_expired_url(browser: httpx.Asyn
 async def test_there_is_a_warning_if_many_changes_hide_the_earlier_target(
     browser: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch, titles: str
 ) -> None:
-    monkeypatch.setattr(activity_page, "_SEARCHED_CHANGES", 3)
+    monkeypatch.setattr(activity_page, "SEARCHED_CHANGES", 3)
     await shorten(browser, "https://example.com/", code="cat")
     changes = [
         *(Change(title=title) for title in "abc"),

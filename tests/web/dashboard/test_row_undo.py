@@ -10,7 +10,7 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.dashboard.pages import follow, text_of
-from tests.web.dashboard.undo import COLLEAGUE, EVIL, INTRUDER, NO_HOSTS, create, live_links
+from tests.web.dashboard.undo import COLLEAGUE, EVIL, INTRUDER, NO_HOSTS, confirm, create, live_links, preview
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import NO_CHANGE, Change
 from urlshortener.principal import ADMIN, Principal
@@ -79,6 +79,43 @@ async def test_a_request_is_undone_completely_although_the_row_shows_a_part(
     assert all(link.enabled for link in (await live_links(links, *codes)).values())
 
 
+async def test_several_changes_to_a_link_are_undone_together_and_counted_once(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    codes = [f"link{number}" for number in range(60)]
+    await create(links, clock, *codes)
+    for year in (2098, 2099):
+        await links.service.change_many(INTRUDER, codes, BulkChange(expires_at=END.replace(year)), NO_HOSTS)
+        clock.advance(seconds=30)
+    [form] = forms_of(await browser.get("/ui/activity"))
+    assert "Undid the changes to 60 links." in text_of(await send(browser, form))
+    assert not any(link.expires_at for link in (await live_links(links, *codes)).values())
+
+
+async def test_each_tag_has_its_own_row_and_is_kept_if_somebody_added_it_again(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES)
+    for tag in ("wrong", "right"):
+        await links.service.change_many(INTRUDER, CODES, BulkChange(add_tags=(tag,)), NO_HOSTS)
+        clock.advance(seconds=30)
+    for tags in (("right",), ("right", "wrong")):
+        await links.service.update(COLLEAGUE, "link1", Change(tags=tags), NO_HOSTS)
+    await send(browser, forms_of(await browser.get("/ui/activity"))[1])
+    after = await live_links(links, "link0", "link1")
+    assert (after["link0"].tags, after["link1"].tags) == (("a", "right"), ("right", "wrong"))
+
+
+async def test_the_undo_after_misuse_cannot_be_undone_with_one_click(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = clock()
+    await create(links, clock, *CODES, by=INTRUDER)
+    await confirm(browser, await preview(browser, since))
+    page = await browser.get("/ui/activity")
+    assert "disabled 5 links" in text_of(page) and not forms_of(page)
+
+
 async def test_a_link_that_was_disabled_again_stays_disabled(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
@@ -87,7 +124,7 @@ async def test_a_link_that_was_disabled_again_stays_disabled(
     for enabled in (True, False):
         await links.service.update(COLLEAGUE, "link1", Change(enabled=enabled), NO_HOSTS)
     page = await send(browser, form)
-    assert "Undid the changes to 4 links. Could not undo the change to 1 link." in text_of(page)
+    assert "Undid the changes to 4 links. Skipped: 1 link." in text_of(page)
     assert follow(page, "/link1") == "/ui/activity?link=link1"
     assert not (await links.service.get(ADMIN, "link1")).enabled
 
@@ -118,7 +155,7 @@ async def test_links_to_a_blocked_domain_are_skipped(
     await create(links, clock, *CODES)
     form = await change_all(browser, links, clock, change)
     links.blocked_domains.in_file = frozenset({"example.com"})
-    assert "Could not undo the change to 5 links." in text_of(await send(browser, form))
+    assert "Skipped: 5 links." in text_of(await send(browser, form))
 
 
 async def test_a_restored_link_is_deleted_again_unless_it_was_edited(
@@ -144,7 +181,10 @@ async def test_a_link_that_was_deleted_again_stays_deleted(
     assert {*CODES} - {*await live_links(links, *CODES)} == {"link1"}
 
 
-@pytest.mark.parametrize("fields", [{"field": "target"}, {"since": "soon"}, {"until": "9999-12-31T23:59:59.999999Z"}])
+@pytest.mark.parametrize(
+    "fields",
+    [{"field": "target"}, {"author": "undo by admin"}, {"since": "soon"}, {"until": "9999-12-31T23:59:59.999999Z"}],
+)
 async def test_an_invalid_form_is_rejected(browser: httpx.AsyncClient, fields: Mapping[str, str]) -> None:
     valid = {"author": "admin", "field": "enabled", "since": END.isoformat(), "until": END.isoformat()}
     assert (await browser.post(PATH, data=valid)).status_code == 303

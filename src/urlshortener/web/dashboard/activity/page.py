@@ -1,13 +1,12 @@
 """The page "Activity": shows admins the changes to links, people and API keys, and who made them."""
 
 import asyncio
-import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import partial
 from heapq import nlargest
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import urlencode
 
 from starlette.datastructures import QueryParams
@@ -22,25 +21,23 @@ from urlshortener.link_key import is_link_key
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.reversal import find_earlier_urls, plan_reversal
+from urlshortener.links.reversal import SEARCHED_CHANGES, find_earlier_urls, plan_reversal
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
+from urlshortener.web.dashboard.activity.cursor import format_change_cursor, parse_change_cursor
+from urlshortener.web.dashboard.activity.row_undo import UNDO_ROW, read_result
 from urlshortener.web.dashboard.activity.rows import AccountEntry, ActivityRows, Entry, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
-from urlshortener.web.dashboard.forms import COUNT, read_form
+from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.links.change_pages import message_of
 from urlshortener.web.dashboard.links.list_view import code_or_text
 from urlshortener.web.dashboard.render import may_be_forged, page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
-MAX_LINKS_TO_REVIEW = 10  # named after the undo of a row
-
-_SEARCHED_CHANGES = 30  # of each link, to find out who has set a URL
 _MAX_NAME_LENGTH = 320
 _MAX_SUGGESTED_NAMES = 100
 _MAX_SUGGESTED_BYTES = 80  # of a name, to keep the page small
-_CURSOR = re.compile(r"([^,]+),([0-9]{1,9}),(.+)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,12 +62,6 @@ class _View:
         before, each = view.before and format_change_cursor(view.before), "1" if view.shows_each else ""
         query = {"name": view.name, "link": view.code, "before": before, "each": each}
         return f"{path}?{urlencode({parameter: value for parameter, value in query.items() if value})}"
-
-
-class _RowUndoResult(NamedTuple):
-    undone: int
-    skipped: int
-    review: Sequence[str]  # the codes of the first skipped links
 
 
 class ActivityPage:
@@ -109,13 +100,14 @@ class ActivityPage:
             name=name,
             message=is_link_key(result.get("code", "")) and message_of(result.get("done", ""), "1", [result["code"]]),
             has_failed=result.get("done") in ("undo_incomplete", "undo_failed"),
-            row_undo=await self._result_of_row_undo(principal, result),
+            row_undo=await read_result(self._links, principal, result),
+            row_undo_url=view.url(UNDO_ROW),
             names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
             page=page,
             links=links,
-            histories=await self._links.histories(principal, history_codes, _SEARCHED_CHANGES),
+            histories=await self._links.histories(principal, history_codes, SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
             is_revoked="revoked" in result,
@@ -123,14 +115,6 @@ class ActivityPage:
             describe_account_change=describe_account_change,
             zone=reader_zone(request),
         )
-
-    async def _result_of_row_undo(self, principal: Principal, query: QueryParams) -> _RowUndoResult | None:
-        """Read the result that `RowUndo` has added to the URL."""
-        counts = query.get("undone", ""), query.get("skipped", "")
-        if not all(map(COUNT.fullmatch, counts)):
-            return None
-        codes = list(filter(is_link_key, query.getlist("review")))[:MAX_LINKS_TO_REVIEW]
-        return _RowUndoResult(int(counts[0]), int(counts[1]), sorted(await self._links.get_many(principal, codes)))
 
     async def _find(self, request: Request, principal: Principal, view: _View) -> tuple[_View, ActivityRows]:
         """Return the view with the full name, and its rows. The name of a key may be typed without its prefix."""
@@ -183,7 +167,7 @@ class ActivityPage:
             raise LinkChanged
         urls = None
         if "author" in form:
-            history = await self._links.history(principal, link.code, _SEARCHED_CHANGES)
+            history = await self._links.history(principal, link.code, SEARCHED_CHANGES)
             urls = find_earlier_urls(link, history, form["author"])
         await self._links.restore(principal, link.code, Change(**(urls or {})), own_hosts, version=link.version)
 
@@ -193,7 +177,7 @@ class ActivityPage:
         change = await find_change(self._links, principal, link.code, form.get("version", ""))
         if change is None:
             return "undo_failed"
-        history = await self._links.history(principal, link.code, _SEARCHED_CHANGES)
+        history = await self._links.history(principal, link.code, SEARCHED_CHANGES)
         reversal = plan_reversal(change, link, history, self._now())
         if reversal.is_possible:
             await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
@@ -215,18 +199,3 @@ def _suggested(names: Sequence[str]) -> Sequence[str]:
 def read_name(request: Request) -> str:
     """Return the name of a person or an API key in the query parameter `name`."""
     return request.query_params.get("name", "").replace("\0", "").strip()[:_MAX_NAME_LENGTH]
-
-
-def format_change_cursor(cursor: ChangeCursor) -> str:
-    return f"{cursor.changed_at.isoformat()},{cursor.version},{cursor.code}"
-
-
-def parse_change_cursor(text: str) -> ChangeCursor | None:
-    """Return None if the text is invalid, so that the first page is shown."""
-    parts = _CURSOR.fullmatch(text)
-    if not parts or not is_link_key(parts[3]):
-        return None
-    try:
-        return ChangeCursor(datetime.fromisoformat(parts[1]).astimezone(UTC), parts[3], int(parts[2]))
-    except (ValueError, OverflowError):
-        return None

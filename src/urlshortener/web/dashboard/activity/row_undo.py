@@ -2,21 +2,22 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from urllib.parse import urlencode
 
+from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import InvalidBody
-from urlshortener.links.range_undo import FIELDS, ChangeRange, RangeStep, RangeUndo
+from urlshortener.link_key import is_link_key
+from urlshortener.links.range_undo import ChangeRange, RangeStep, RangeUndo
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
-from urlshortener.web.dashboard.activity.page import MAX_LINKS_TO_REVIEW, format_change_cursor, parse_change_cursor
-from urlshortener.web.dashboard.activity.undo_page import YEARS
+from urlshortener.web.dashboard.activity.cursor import YEARS, format_change_cursor, parse_change_cursor
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import redirect, render
 from urlshortener.web.public_url import PublicUrl
@@ -24,10 +25,11 @@ from urlshortener.web.public_url import PublicUrl
 UNDO_ROW = f"{ACTIVITY}/undo-row"
 
 _RANGE_FIELDS = "author", "field", "since", "until"
+_MAX_LISTED_LINKS = 10
 
 
 @dataclass(frozen=True, slots=True)
-class _Progress:
+class Progress:
     """The numbers of links so far. They are kept in the form, and finally in the URL."""
 
     undone: int
@@ -35,14 +37,14 @@ class _Progress:
     review: Sequence[str]  # the codes of the first skipped links
 
     @classmethod
-    def read(cls, fields: Sequence[tuple[str, str]]) -> "_Progress":
-        """Raises InvalidBody."""
+    def read(cls, fields: Sequence[tuple[str, str]]) -> "Progress":
+        """Read the fields of a form or a query. Raises InvalidBody."""
         undone, skipped = (parse_count(dict(fields).get(name, "0")) for name in ("undone", "skipped"))
-        return cls(undone, skipped, [code for name, code in fields if name == "review"])
+        return cls(undone, skipped, [code for name, code in fields if name == "review"][:_MAX_LISTED_LINKS])
 
-    def after(self, step: RangeStep) -> "_Progress":
-        review = [*self.review, *step.skipped][:MAX_LINKS_TO_REVIEW]
-        return _Progress(self.undone + len(step.undone), self.skipped + len(step.skipped), review)
+    def after(self, step: RangeStep) -> "Progress":
+        review = [*self.review, *step.skipped][:_MAX_LISTED_LINKS]
+        return Progress(self.undone + len(step.undone), self.skipped + len(step.skipped), review)
 
     @property
     def fields(self) -> Sequence[tuple[str, object]]:
@@ -50,7 +52,7 @@ class _Progress:
 
 
 class RowUndo:
-    """The form has the fields of a ChangeRange. The query of the URL is the view of "Activity" to return to."""
+    """Undoes the ChangeRange in a form. The query of the URL is the view of "Activity" to return to."""
 
     def __init__(self, links: LinkService, public_url: PublicUrl, now: Callable[[], datetime]) -> None:
         self._links = links
@@ -60,9 +62,10 @@ class RowUndo:
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Do the next step. With JavaScript, the page that shows the progress submits its form at once to continue."""
         fields = await read_fields(request)
-        form, progress = dict(fields), _Progress.read(fields)
-        undo = RangeUndo(self._links, principal, self._public_url.own_hosts(request.scope), self._now())
-        step = await undo.step(_read_range(form), parse_change_cursor(form.get("cursor", "")))
+        form, progress = dict(fields), Progress.read(fields)
+        own_hosts = self._public_url.own_hosts(request.scope)
+        undo = RangeUndo(self._links, principal, _read_range(form), own_hosts, self._now())
+        step = await undo.step(parse_change_cursor(form.get("cursor", "")))
         progress = progress.after(step)
         if step.next is None:
             return redirect(f"{ACTIVITY}?{urlencode([*request.query_params.multi_items(), *progress.fields])}")
@@ -74,10 +77,19 @@ class RowUndo:
         return response
 
 
+async def read_result(links: LinkService, principal: Principal, query: QueryParams) -> Progress | None:
+    """Return the result that RowUndo has added to the URL of "Activity". Codes without a link are left out."""
+    if "undone" not in query:
+        return None
+    result = Progress.read(query.multi_items())
+    return replace(result, review=sorted(await links.get_many(principal, list(filter(is_link_key, result.review)))))
+
+
 def _read_range(form: Mapping[str, str]) -> ChangeRange:
     """Raises InvalidBody."""
     with suppress(KeyError, ValueError, OverflowError):
         since, until = (datetime.fromisoformat(form[name]).astimezone(UTC) for name in ("since", "until"))
-        if form["field"] in FIELDS and since.year in YEARS and until.year in YEARS:
-            return ChangeRange(form["author"], form["field"], since, until)
+        changes = ChangeRange(form["author"], form["field"], since, until)
+        if changes.can_be_undone and since.year in YEARS and until.year in YEARS:
+            return changes
     raise InvalidBody(Message("The form is not complete."))

@@ -8,6 +8,7 @@ from typing import Any
 
 from urlshortener.accounts.history import AccountChange
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkChange
+from urlshortener.links.range_undo import ChangeRange
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.change_descriptions import count_that_fit
 
@@ -63,6 +64,12 @@ class LinkRow:
     def examples(self) -> Sequence[ActivityEntry]:
         """The entries that the row names."""
         return self.entries[:_NAMED_LINKS]
+
+    @property
+    def changes(self) -> ChangeRange:
+        """The changes in a combined row. It also includes the rest of a request that continues on another page."""
+        newest, oldest = self.entries[0].change, self.entries[-1].change
+        return ChangeRange(newest.changed_by, next(iter(newest.fields), ""), oldest.changed_at, newest.changed_at)
 
     @property
     def start(self) -> ChangeCursor:
@@ -139,10 +146,12 @@ def _combine(run: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
 
 
 def _belong_together(later: ActivityEntry, earlier: ActivityEntry, zone: tzinfo) -> bool:
+    is_same_request = later.change.changed_at == earlier.change.changed_at
     return (
         later.change.changed_by == earlier.change.changed_by
         and later.change.changed_at - earlier.change.changed_at <= _MAX_PAUSE
         and _action(later.change) == _action(earlier.change)
+        and (is_same_request or later.change.changed_tags == earlier.change.changed_tags)
         and _day(later, zone) == _day(earlier, zone)
     )
 

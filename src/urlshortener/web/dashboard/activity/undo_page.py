@@ -19,14 +19,14 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard import UNDO
-from urlshortener.web.dashboard.activity.page import format_change_cursor, parse_change_cursor, read_name
+from urlshortener.web.dashboard.activity.cursor import YEARS, format_change_cursor, parse_change_cursor
+from urlshortener.web.dashboard.activity.page import read_name
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import parse_count, read_fields, read_form
 from urlshortener.web.dashboard.render import may_be_forged, reader_zone, redirect, render, undo_url
 from urlshortener.web.public_url import PublicUrl
 
 SKIP = f"{UNDO}/skip"
-YEARS = range(1970, 9000)  # other years may overflow when they are converted to a time zone
 
 _MAX_SHOWN_PLANS = 20
 _MAX_LISTED_FOR_REVIEW = 20

@@ -10,13 +10,12 @@ from urlshortener.errors import InvalidRequest, Unavailable
 from urlshortener.links.history import LinkChange, LinkHistory
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.reversal import is_undone, parse_value, values_to_restore, was_changed_again
+from urlshortener.links.reversal import SEARCHED_CHANGES, is_undone, parse_value, values_to_restore, was_changed_again
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE
 from urlshortener.web.dashboard.render import may_be_forged
 
-_SEARCHED_CHANGES = 30  # of each link
 _ITEM = re.compile("([0-9]{1,9}),(.+)")
 
 # The actions that are undone from the history, and the fields that each of them can change.
@@ -73,7 +72,7 @@ async def find_undo(
     if action not in _CHANGED_FIELDS:
         return None
     try:
-        histories = await links.histories(principal, [link.code for link in changed], _SEARCHED_CHANGES)
+        histories = await links.histories(principal, [link.code for link in changed], SEARCHED_CHANGES)
     except Unavailable:  # the action has succeeded, so this must not look like an error
         return None
     changes = {
@@ -117,7 +116,7 @@ async def _undo_own_change(
     links: LinkService, principal: Principal, undo: Undo, code: str, own_hosts: OwnHosts
 ) -> bool:
     link = await links.get(principal, code)
-    history = await links.history(principal, link.code, _SEARCHED_CHANGES)
+    history = await links.history(principal, link.code, SEARCHED_CHANGES)
     change = history.find(undo.versions[code])
     # `from_url` cannot detect every forged URL, for example over HTTP. So the change must match the message.
     if change is None or change.changed_by != principal.name or not _is_result_of(change, undo.action):
