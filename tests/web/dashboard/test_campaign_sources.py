@@ -33,7 +33,7 @@ def sources(page: httpx.Response) -> list[tuple[str, str]]:
 async def test_links_with_the_same_source_are_added_up(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
 ) -> None:
-    clicks = {"utm_source=radio": 3, "utm_source=e%20mail": 2, "a=1&utm_source=e+mail": 2, "utm_medium=print": 5}
+    clicks = {"utm_source=radio": 3, "utm_source=e%20mail": 3, "a=1&utm_source=E+Mail": 1, "utm_medium=print": 5}
     await create_clicked_links(browser, stats, clock, clicks)
     page = await browser.get(path)
     assert sources(page) == [("e mail", "4"), ("radio", "3"), ("Without a source", "5")]
@@ -76,19 +76,20 @@ async def test_a_filtered_ranking_mentions_its_limit_only_if_clicks_are_missing(
     assert ("The filter is applied only to" in page) == (count > MAX_RANKED_LINKS)
 
 
-@pytest.mark.parametrize("path", ["/ui/clicks", "/ui/tags/sale"])
+@pytest.mark.parametrize(("path", "previous"), [("/ui/clicks", ["", "", ""]), ("/ui/tags/sale", ["2", "0", "0"])])
 async def test_the_download_has_more_links_than_the_table(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str, previous: list[str]
 ) -> None:
     clicks = {f"utm_source=mail&n={n}": 1 for n in range(MAX_RANKED_LINKS)} | {"utm_source==1": 3, "utm_medium=x": 2}
     await create_clicked_links(browser, stats, clock, clicks)
+    await stats.record([access_event(f"link{n}", 100 + n, clock.at - timedelta(hours=25)) for n in range(2)])
     page = await browser.get(path, params={"period": "today"})
     table = await browser.get(follow(page, "Clicks by campaign source and day"))
     assert list(csv.reader(table.text.removeprefix("\ufeff").splitlines())) == [
-        ["utm_source", "clicks", "2026-11-23"],
-        ["mail", str(MAX_RANKED_LINKS), str(MAX_RANKED_LINKS)],
-        ["'=1", "3", "3"],
-        ["", "2", "2"],
+        ["utm_source", "clicks", "previous_clicks", "2026-11-23"],
+        ["mail", str(MAX_RANKED_LINKS), previous[0], str(MAX_RANKED_LINKS)],
+        ["'=1", "3", previous[1], "3"],
+        ["", "2", previous[2], "2"],
     ]
 
 
@@ -117,9 +118,9 @@ async def test_a_large_tag_has_totals_that_include_clicks_too_old_for_a_period(
     assert (await browser.get("/ui/tags/sale?period=all&csv=country")).status_code == 404
     assert sources(page) == [("radio", "4"), ("mail", "2"), ("tv", "0")]
     table = await browser.get(follow(page, "Clicks by campaign source"))
-    assert table.text.split() == ["\ufeffutm_source,clicks", "radio,4", "mail,2", "tv,0"]
+    assert table.text.split() == ["\ufeffutm_source,clicks,previous_clicks", "radio,4,", "mail,2,", "tv,0,"]
     table = await browser.get(follow(page, "Clicks by link"))
-    assert table.text.split()[1] == "link2,,https://example.com/?utm_source=radio,sale,4,"
+    assert table.text.split()[1] == "link2,,https://example.com/?utm_source=radio,sale,radio,,,4,"
 
 
 async def test_the_page_of_a_campaign_leads_to_its_links_without_the_tag(

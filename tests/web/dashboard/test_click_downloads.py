@@ -106,6 +106,7 @@ async def test_clicks_can_be_downloaded_by_link_and_day(
     rows = await download_by_link(campaign, path)
     assert [row["code"] for row in rows] == codes
     dog = {"code": "dog", "title": "The dog", "url": "https://example.com/", "tags": "pets,spring sale"}
+    dog |= dict.fromkeys(("utm_source", "utm_medium", "utm_campaign"), "")
     assert rows[-2] == {**dog, "clicks": "5", "previous_clicks": "4", "2026-11-22": "2", "2026-11-23": "3"}
     assert str(sum(int(row["clicks"]) for row in rows)) == figures(await campaign.get(path))["Clicks by people"]
     filtered = await download_by_link(campaign, f"{path}&source=QR+code")

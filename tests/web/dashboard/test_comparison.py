@@ -128,7 +128,7 @@ async def test_only_the_csv_file_has_the_previous_period_for_many_links(browser:
         await shorten(browser, "https://example.com/", code=code)
     page = await browser.get("/ui/clicks/compare", params={"code": ["cat", *codes], "period": "7d"})
     assert "/cat1 100%" in text_of(page) and "To see the previous period" in page.text
-    assert ",pets,1,2," in (await browser.get(follow(page, "Clicks by link and day"))).text
+    assert ",pets,,,,1,2," in (await browser.get(follow(page, "Clicks by link and day"))).text
 
 
 async def test_many_links_without_clicks_still_have_the_csv_file(browser: httpx.AsyncClient) -> None:
@@ -296,9 +296,9 @@ async def test_deleted_and_unknown_links_are_left_out(browser: httpx.AsyncClient
 async def test_the_file_also_has_the_links_without_clicks(browser: httpx.AsyncClient) -> None:
     page = await browser.get("/ui/clicks/compare?code=eel&code=cat&from=2026-11-10&to=2026-11-11")
     assert (await browser.get(follow(page, "Clicks by link and day"))).text.split() == [
-        "\ufeffcode,title,url,tags,clicks,previous_clicks,2026-11-10,2026-11-11",
-        "cat,cat,https://example.com/,pets,2,0,2,0",
-        "eel,eel,https://example.com/,pets,0,0,0,0",
+        "\ufeffcode,title,url,tags,utm_source,utm_medium,utm_campaign,clicks,previous_clicks,2026-11-10,2026-11-11",
+        "cat,cat,https://example.com/,pets,,,,2,0,2,0",
+        "eel,eel,https://example.com/,pets,,,,0,0,0,0",
     ]
 
 

@@ -72,9 +72,16 @@ def parameters_of(url: str) -> dict[str, str]:
     return {name: values[name] for name in PARAMETERS if name in values}
 
 
-def source_of(link: Link) -> str:
-    """Return the `utm_source` of a link's target, or an empty string."""
-    return parameters_of(link.target).get("utm_source", "").strip()
+class SourceNames:
+    """Names the sources in one report. Spellings that differ only in case get the name that was seen first."""
+
+    def __init__(self) -> None:
+        self._names: dict[str, str] = {}
+
+    def of(self, link: Link) -> str:
+        """Return the `utm_source` of a link's target, or an empty string."""
+        source = parameters_of(link.target).get("utm_source", "").strip()
+        return self._names.setdefault(source.casefold(), source)
 
 
 def clicks_by_source(clicks: Mapping[str, int], links: Mapping[str, Link]) -> Counter[str | None]:
@@ -82,10 +89,9 @@ def clicks_by_source(clicks: Mapping[str, int], links: Mapping[str, Link]) -> Co
 
     The key is empty for links without a source, and None for codes that are not in `links`.
     """
-    sources = {code: source_of(link) for code, link in links.items()}
-    totals = Counter[str | None]()
+    totals, names = Counter[str | None](), SourceNames()
     for code, count in clicks.items():
-        totals[sources.get(code)] += count
+        totals[names.of(links[code]) if code in links else None] += count
     return totals
 
 

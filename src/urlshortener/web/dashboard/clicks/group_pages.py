@@ -213,7 +213,8 @@ class GroupPages:
             clicks = await self._clicks.read(view, group or ALL_LINKS)
             return download_clicks(clicks, view, name, content, reader_zone(request))
         period, before = self._clicks.periods(view, is_group=group is not None)
-        before = before if content == "links" else None  # the other table has no comparison
+        if group is None and content != "links":  # the sums would lack the links that only had clicks before
+            before = None
         async with time_limit(MAX_DOWNLOAD_SECONDS), self._download_lock:
             codes = sorted(group.codes) if group else None
             clicked = clicked_links(

@@ -15,9 +15,10 @@ from urlshortener.principal import FIRST_SPACE, Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
 from urlshortener.web.dashboard.link_counts import find_links
-from urlshortener.web.dashboard.utm_parameters import source_of
+from urlshortener.web.dashboard.utm_parameters import SourceNames, parameters_of
 
 _LINKS_PER_STEP = 20  # so that redirects do not wait for a large table
+_CAMPAIGN_COLUMNS = "utm_source", "utm_medium", "utm_campaign"
 
 _Columns = Mapping[str, Sequence[int]]
 
@@ -82,19 +83,26 @@ async def table_by_link(links: AsyncIterable[ClickedLink], columns: _Columns) ->
     rows = []
     async for code, link, clicks, by_day, previous in links:
         cells = [link.title or "", link.target, ",".join(link.tags)] if link else ["", "", ""]
+        campaign = parameters_of(link.target) if link else {}
+        cells += [campaign.get(name, "") for name in _CAMPAIGN_COLUMNS]
         rows.append(_row([code, *cells], [clicks, previous], by_day, columns))
-    return _table(["code", "title", "url", "tags", "clicks", "previous_clicks", *columns], rows)
+    return _table(["code", "title", "url", "tags", *_CAMPAIGN_COLUMNS, "clicks", "previous_clicks", *columns], rows)
 
 
 async def table_by_source(links: AsyncIterable[ClickedLink], columns: _Columns) -> str:
     """Return a row for each `utm_source`, most clicks first. Deleted links count as having no source."""
     totals, by_source = Counter[str](), defaultdict[str, Counter[int]](Counter)
+    previous, names = dict[str, int](), SourceNames()
     async for clicked in links:
-        source = source_of(clicked.link) if clicked.link else ""
+        source = names.of(clicked.link) if clicked.link else ""
         totals[source] += clicked.clicks
+        if clicked.previous_clicks is not None:
+            previous[source] = previous.get(source, 0) + clicked.previous_clicks
         by_source[source].update(clicked.by_day)
-    rows = (_row([source], [clicks], by_source[source], columns) for source, clicks in totals.items())
-    return _table(["utm_source", "clicks", *columns], rows)
+    rows = (
+        _row([source], [clicks, previous.get(source)], by_source[source], columns) for source, clicks in totals.items()
+    )
+    return _table(["utm_source", "clicks", "previous_clicks", *columns], rows)
 
 
 def _row(
