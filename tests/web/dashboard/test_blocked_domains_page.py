@@ -292,3 +292,16 @@ async def test_a_long_list_has_several_pages(browser: httpx.AsyncClient, clock: 
     second = await browser.get(follow(first, "More domains"))
     assert listed(first) + listed(second) == domains
     assert "More domains" not in second.text
+
+
+async def test_a_short_link_leads_to_the_form_for_its_domain(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://login.evil.example/", code="bad")
+    page = await submit(browser, domain="http://s.example/bad")
+    assert 'value="login.evil.example"' in page.text and listed(page) == []
+
+
+async def test_unblocking_a_domain_names_subdomains_that_stay_blocked(browser: httpx.AsyncClient) -> None:
+    for domain in ("login.evil.example", "evil.example", "notevil.example"):
+        await submit(browser, domain=domain)
+    text = text_of(await submit(browser, unblock="evil.example"))
+    assert "Its subdomain login.evil.example is blocked." in text and text.count("Its subdomain") == 1

@@ -9,6 +9,7 @@ from starlette.responses import Response
 
 from urlshortener.blocklist.store import BlockedDomainStore
 from urlshortener.errors import InvalidRequest, InvalidUrl, Unavailable
+from urlshortener.link_key import is_link_key
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import DISABLED, LinkFilter
@@ -19,6 +20,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard import BLOCKED_DOMAINS
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_form import error_message
+from urlshortener.web.dashboard.links.list_view import code_or_text
 from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
@@ -50,12 +52,20 @@ class BlockedDomainsPage:
             await self._store.unblock(principal, domain)
             return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain, 'unblocked': 1})}")
         typed = form.get("domain", "")
+        if domain := await self._domain_of_short_link(request, principal, typed):  # the admin must confirm it
+            return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
         try:
             domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
             await self._store.block(principal, domain)
         except InvalidRequest as error:
             return await self._page(request, principal, typed=typed, error=error)
         return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
+
+    async def _domain_of_short_link(self, request: Request, principal: Principal, text: str) -> str:
+        """Return the domain to which a short URL leads, or an empty string if the text is something else."""
+        code = code_or_text(text, self._public_url.of(request.scope))
+        link = (await self._links.get_many(principal, [code])).get(code) if code != text and is_link_key(code) else None
+        return domain_of(link.target) if link else ""
 
     async def _page(
         self,
@@ -77,6 +87,9 @@ class BlockedDomainsPage:
             blocking_domain=blocking_domain,
             parent=_parent_of(domain) if not self._store.current.find(_parent_of(domain)) else "",
             is_in_file=blocking_domain in self._store.current.in_file,
+            blocked_subdomains=sorted(
+                each for each in self._store.current.in_database or () if each.endswith(f".{domain}")
+            ),
             was_unblocked="unblocked" in request.query_params,
             link_count=link_count,
             has_other_spaces=bool(blocking_domain) and await self._store.has_other_spaces(),
