@@ -3,9 +3,11 @@
 Unlike `bulk_undo.py`, it keeps what the same person or key did later, and it never changes a URL.
 """
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from enum import Enum, auto
 
 from urlshortener.errors import InvalidRequest
 from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
@@ -18,6 +20,12 @@ from urlshortener.principal import Principal
 
 _FIELDS = frozenset({"enabled", "deleted_at", "expires_at", "tags", "title"})
 _CHANGES_PER_STEP = 50
+
+
+class _Result(Enum):
+    UNDONE = auto()
+    ALREADY_UNDONE = auto()
+    SKIPPED = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +49,10 @@ class ChangeRange:
 
 @dataclass(frozen=True, slots=True)
 class RangeStep:
-    """The codes of the links in one step. `next` is the cursor of the next step, or None after the last one."""
+    """The codes of the links in one step, except those that already had their old value.
+
+    `next` is the cursor of the next step, or None after the last one.
+    """
 
     undone: Sequence[str]
     skipped: Sequence[str]
@@ -71,33 +82,33 @@ class RangeUndo:
         codes = {entry.code for entry in entries}
         links = await self.links.get_many(self.admin, codes)
         histories = await self.links.histories(self.admin, codes, SEARCHED_CHANGES)
-        undone, skipped = list[str](), list[str]()
+        results = defaultdict[_Result, list[str]](list)
         for entry in entries:
             link, history = links.get(entry.code), histories.get(entry.code)
             if link and history and self._is_newest(entry, history):  # otherwise, it was purged or already handled
-                (undone if await self._try_undo(link, history) else skipped).append(entry.code)
-        has_more = len(found) > _CHANGES_PER_STEP
-        return RangeStep(undone, skipped, found[_CHANGES_PER_STEP - 1].cursor if has_more else None)
+                results[await self._try_undo(link, history)].append(entry.code)
+        cursor = found[_CHANGES_PER_STEP - 1].cursor if len(found) > _CHANGES_PER_STEP else None
+        return RangeStep(results[_Result.UNDONE], results[_Result.SKIPPED], cursor)
 
     def _is_newest(self, entry: ActivityEntry, history: LinkHistory) -> bool:
         return not any(each.version > entry.change.version and self.changes.includes(each) for each in history.changes)
 
-    async def _try_undo(self, link: Link, history: LinkHistory) -> bool:
-        """Return whether the field has its value from before the range afterwards."""
+    async def _try_undo(self, link: Link, history: LinkHistory) -> _Result:
+        """Give the field its value from before the range."""
         if history.next is not None and history.changes[-1].changed_at >= self.changes.since:
-            return False  # too many changes to know that value
+            return _Result.SKIPPED  # too many changes to know that value
         field, in_range = self.changes.field, list(filter(self.changes.includes, history.changes))
         newest, oldest = in_range[0], in_range[-1]
         change = replace(newest, fields={field: (oldest.fields[field][0], newest.fields[field][1])})
         if _has_old_value(change, link, history):
-            return True
+            return _Result.ALREADY_UNDONE
         others = [each for each in history.changes if each.version > oldest.version and each not in in_range]
         if any(_conflicts(change, each) for each in others):
-            return False
+            return _Result.SKIPPED
         try:
-            return await self._write(change, link, history)
+            return _Result.UNDONE if await self._write(change, link, history) else _Result.SKIPPED
         except InvalidRequest:  # for example, the link has just been changed
-            return False
+            return _Result.SKIPPED
 
     async def _write(self, change: LinkChange, link: Link, history: LinkHistory) -> bool:
         """Return False if the link must be skipped."""

@@ -112,7 +112,8 @@ async def test_the_pages_together_have_every_entry_once(
     pages = [await browser.get("/ui/activity")]
     while "Earlier changes" in pages[-1].text:
         pages.append(await browser.get(follow(pages[-1], "Earlier changes")))
-    counts = re.findall(r"(?:created|the tags of) (?:link\d+|(?:at least )?(\d+) links)", " ".join(map(text_of, pages)))
+    row = r"(?:created|the tags of|” to) (?:link\d+|(?:at least )?(\d+) links)"
+    counts = re.findall(row, " ".join(map(text_of, pages)))
     assert sum(int(count or 1) for count in counts) == sum(sizes)
 
 

@@ -60,8 +60,8 @@ async def test_a_bulk_change_is_undone_and_later_actions_are_kept(
     form = await change_all(browser, links, clock, change)
     await links.service.change_many(INTRUDER, ["other"], change, NO_HOSTS)
     later = await live_links(links, "other")
-    for _ in range(2):
-        assert "Undid the changes to 5 links." in text_of(await send(browser, form))
+    for message in ("Undid the changes to 5 links.", "No links were changed."):
+        assert message in text_of(await send(browser, form))
         assert await live_links(links, *CODES, "other") == {**before, **later}
 
 
@@ -87,7 +87,9 @@ async def test_several_changes_to_a_link_are_undone_together_and_counted_once(
     for year in (2098, 2099):
         await links.service.change_many(INTRUDER, codes, BulkChange(expires_at=END.replace(year)), NO_HOSTS)
         clock.advance(seconds=30)
-    [form] = forms_of(await browser.get("/ui/activity"))
+    page = await browser.get("/ui/activity")
+    assert "This row combines separate changes, from" in text_of(page)
+    [form] = forms_of(page)
     assert "Undid the changes to 60 links." in text_of(await send(browser, form))
     assert not any(link.expires_at for link in (await live_links(links, *codes)).values())
 
@@ -101,7 +103,10 @@ async def test_each_tag_has_its_own_row_and_is_kept_if_somebody_added_it_again(
         clock.advance(seconds=30)
     for tags in (("right",), ("right", "wrong")):
         await links.service.update(COLLEAGUE, "link1", Change(tags=tags), NO_HOSTS)
-    await send(browser, forms_of(await browser.get("/ui/activity"))[1])
+    clock.advance(minutes=1)
+    page = await browser.get("/ui/activity")
+    assert "key ci added the tag “wrong” to 5 links" in text_of(page)
+    assert "admin removed the tag “wrong” from 4 links" in text_of(await send(browser, forms_of(page)[1]))
     after = await live_links(links, "link0", "link1")
     assert (after["link0"].tags, after["link1"].tags) == (("a", "right"), ("right", "wrong"))
 

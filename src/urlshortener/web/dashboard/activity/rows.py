@@ -141,8 +141,19 @@ def _rows_of(entries: Sequence[Entry], zone: tzinfo, *, shows_each: bool) -> lis
 def _combine(run: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
     """Return one row for entries that belong together, or a row for each if there are only a few."""
     if len({entry.code for entry in run}) > _NAMED_LINKS and (action := _action(run[0].change)):
-        return [LinkRow(run, action)]
+        return [LinkRow(run, _tag_action(run) or action)]
     return [LinkRow([entry]) for entry in run]
+
+
+def _tag_action(run: Sequence[ActivityEntry]) -> str:
+    """Describe the entries if all of them add or remove the same tag. Otherwise, return an empty string."""
+    changes = {each for entry in run for each in entry.change.changed_tags.items()}
+    if len(changes) != 1:
+        return ""
+    [(tag, is_added)] = changes
+    if is_added:
+        return Message("added the tag “%(tag)s” to %(link)s", tag=tag, link="")
+    return Message("removed the tag “%(tag)s” from %(link)s", tag=tag, link="")
 
 
 def _belong_together(later: ActivityEntry, earlier: ActivityEntry, zone: tzinfo) -> bool:
