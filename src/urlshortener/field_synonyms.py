@@ -10,7 +10,7 @@ _SYNONYMS = {
     "webaddress address page webpage landingpage leadsto",
     "code": "slug customslug urlslug alias customalias keyword customurl shortcode shorturl backhalf path shortname "
     "shortlink",
-    "title": "name linkname linktitle pagetitle campaigntitle",
+    "title": "name linkname linktitle pagetitle campaigntitle headline",
     "tags": "tag label labels category categories campaign campaigns group groups",
     "note": "notes comment comments description remark remarks",
     "expires_at": "expiry expiration expirationdate expirydate expireson expiresin expirein validuntil ttl",
