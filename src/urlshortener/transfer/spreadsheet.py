@@ -227,14 +227,15 @@ def link_cells(link: Link, origin: str, clicks: ClickTotal | None) -> Sequence[s
         "last_click_at": clicks and clicks.last_click_at,
     }
     values = (special[name] if name in special else getattr(link, name) for name in EXPORTED_COLUMNS)
-    return [escape_formula(_cell(value)) for value in values]
+    return [escape_formula(format_cell(value)) for value in values]
 
 
-def _cell(value: object) -> str:
+def format_cell(value: object) -> str:
+    """Return the text of a value in an export. Times are in UTC, and tags are separated by commas."""
     if isinstance(value, datetime):
         return value.astimezone(UTC).isoformat().replace("+00:00", "Z")
     if isinstance(value, bool):
         return "true" if value else "false"
-    if isinstance(value, tuple):
+    if isinstance(value, tuple | list):
         return ",".join(value)
     return "" if value is None else str(value)

@@ -25,7 +25,7 @@ _HEADERS = {"Content-Disposition": 'attachment; filename="links.csv"'}
 _MAX_ATTEMPTS = 5
 _FIRST_DELAY_SECONDS = 0.5
 _MAX_DELAY_SECONDS = 4.0
-_INCOMPLETE = "This file is incomplete, because the database did not respond. Download it again."
+INCOMPLETE = "This file is incomplete, because the database did not respond. Download it again."
 
 Result = TypeVar("Result")
 Rows = Sequence[Sequence[str]]
@@ -78,7 +78,7 @@ async def export_links(
             try:
                 rows, after = await read_with_retries(partial(read, after))
             except Unavailable:
-                yield format_rows([[_INCOMPLETE]])
+                yield format_rows([[INCOMPLETE]])
                 raise
 
     return StreamedDownload(parts(), headers=_HEADERS, media_type="text/csv")

@@ -235,6 +235,7 @@ REQUESTS = [
     ("POST", "/ui/keys", Role.ADMIN),
     ("GET", "/ui/people", Role.ADMIN),
     ("GET", "/ui/activity", Role.ADMIN),
+    ("GET", "/ui/activity.csv", Role.ADMIN),
     *(("POST", f"/ui/activity{path}", Role.ADMIN) for path in ("/undo", "/undo-row")),
     ("GET", "/ui/branding", Role.ADMIN),
     ("POST", "/ui/branding", Role.ADMIN),

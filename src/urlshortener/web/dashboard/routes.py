@@ -125,6 +125,7 @@ def dashboard_routes(
         sign_in.protect(PEOPLE, people_pages.show, role=Role.ADMIN),
         sign_in.protect(PEOPLE, people_pages.submit, "POST", Role.ADMIN),
         sign_in.protect(ACTIVITY, activity.show, role=Role.ADMIN),
+        sign_in.protect(f"{ACTIVITY}.csv", activity.download, role=Role.ADMIN),
         sign_in.protect(ACTIVITY, activity.submit, "POST", Role.ADMIN),
         sign_in.protect(UNDO_ROW, RowUndo(links, public_url, now).submit, "POST", Role.ADMIN),
         sign_in.protect(UNDO, undo.show, role=Role.ADMIN),

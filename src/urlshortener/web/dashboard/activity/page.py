@@ -26,6 +26,7 @@ from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity.cursor import format_change_cursor, parse_change_cursor
+from urlshortener.web.dashboard.activity.download import download_activity
 from urlshortener.web.dashboard.activity.row_undo import UNDO_ROW, read_result
 from urlshortener.web.dashboard.activity.rows import AccountEntry, ActivityRows, Entry, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
@@ -115,6 +116,12 @@ class ActivityPage:
             describe_account_change=describe_account_change,
             zone=reader_zone(request),
         )
+
+    async def download(self, request: Request, principal: Principal) -> Response:
+        """Send all activity as a CSV file, or that of the exact `name` or the `link` in the query."""
+        view = _View.read(request)
+        read = partial(self._read_entries, principal, ActivityFilter(view.name or None, code=view.code or None))
+        return await download_activity(read, view.name or view.code)
 
     async def _find(self, request: Request, principal: Principal, view: _View) -> tuple[_View, ActivityRows]:
         """Return the view with the full name, and its rows. The name of a key may be typed without its prefix."""

@@ -1,0 +1,37 @@
+"""The activity as a CSV file."""
+
+import csv
+
+import httpx
+
+from tests.web.conftest import Clock, Links
+from tests.web.dashboard.pages import follow
+from tests.web.dashboard.undo import EVIL, GOOD, INTRUDER, NO_HOSTS, create
+from urlshortener.links.link import Change
+
+
+def rows_of(file: httpx.Response) -> list[list[str]]:
+    return list(csv.reader(file.content.decode("utf-8-sig").splitlines()))
+
+
+async def test_the_file_has_every_change_once(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    codes = [f"link{number:03}" for number in range(250)]
+    at = await create(links, clock, *codes)
+    await links.service.update(INTRUDER, "link007", Change(EVIL, title="=1+1", tags=("a", "b")), NO_HOSTS)
+    clock.advance(minutes=1)
+    await browser.post("/ui/blocked-domains", data={"domain": "evil.example"})
+    header, blocked, *rows = rows_of(await browser.get(follow(await browser.get("/ui/activity"), "Download CSV")))
+    assert header == ["time", "by", "action", "subject", "field", "old_value", "new_value"]
+    assert blocked[1:] == ["admin", "domain_blocked", "evil.example", "", "", ""]
+    change = [at.isoformat().replace("+00:00", "Z"), "key ci", "link_changed", "link007"]
+    fields = [["url", GOOD, EVIL], ["title", "", "'=1+1"], ["tags", "a", "a,b"]]
+    assert rows[:3] == [change + field for field in fields]
+    assert [row[1:4] for row in rows[3:]] == [["admin", "link_created", code] for code in reversed(codes)]
+
+
+async def test_the_file_has_the_filter_of_the_page(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    await create(links, clock, "cat")
+    await create(links, clock, "dog", by=INTRUDER)
+    for query, code in (("name=ci", "dog"), ("link=cat", "cat")):
+        url = follow(await browser.get(f"/ui/activity?{query}"), "Download CSV")
+        assert [row[3] for row in rows_of(await browser.get(url))[1:]] == [code]
