@@ -118,3 +118,19 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         check_accessibility(page)
     with httpx.Client(base_url=system.shortener, headers={"X-Api-Key": API_KEY}) as client:
         assert {client.get(f"/api/v1/urls/{code}").status_code for code in codes} == {200}
+
+
+def test_an_admin_undoes_one_bulk_change_and_keeps_a_later_one(chromium: Browser, system: System) -> None:
+    *codes, later = (create_link(system) for _ in range(61))  # more than one step
+    with httpx.Client(base_url=f"{system.shortener}/api/v1/urls", headers=WITH_KEY) as client:
+        client.post("/changes", json={"codes": codes, "change": {"enabled": False}}).raise_for_status()
+        client.patch(f"/{later}", json={"enabled": False, "title": "Ended"}).raise_for_status()
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/activity")
+        row = page.get_by_role("listitem").filter(has_text="disabled 60 links").first
+        row.get_by_text("Undo", exact=True).press("Enter")
+        row.get_by_role("button", name="Undo only these changes").press("Enter")
+        expect(page.get_by_text("Undid the changes to 60 links.")).to_be_visible(timeout=30_000)
+        check_accessibility(page)
+    assert [code for code in (*codes, later) if not is_enabled(system, code)] == [later]
