@@ -53,8 +53,8 @@ async def links(store: FakeLinkRepository) -> AsyncIterator[LinkService]:
         lambda links: links.restore(VIEWER, "cat", Change(), HOSTS),
         lambda links: links.change_many(VIEWER, ["cat"], BulkChange(delete=True), HOSTS),
         lambda links: links.count_changes(VIEWER, ["cat"], BulkChange(delete=True), HOSTS),
-        lambda links: links.rename_tag(VIEWER, "summer", "winter"),
-        lambda links: links.delete_tag(VIEWER, "summer"),
+        lambda links: links.tags.rename(VIEWER, "summer", "winter"),
+        lambda links: links.tags.delete(VIEWER, "summer"),
     ],
 )
 async def test_viewers_cannot_change_links(
@@ -118,8 +118,8 @@ async def test_renaming_a_tag_of_very_many_links_stops_in_time_and_a_repeat_cont
     store.primary = {f"cat{number}": replace(a_link(f"cat{number}"), tags=("summer",)) for number in range(2500)}
     monkeypatch.setattr(writer, "BATCHES_SECONDS", 0)
     with pytest.raises(Incomplete, match="Repeat the request to continue"):
-        await links.rename_tag(ADMIN, "summer", "winter")
+        await links.tags.rename(ADMIN, "summer", "winter")
     monkeypatch.undo()
-    assert await links.rename_tag(ADMIN, "summer", "winter") == 2500
+    assert await links.tags.rename(ADMIN, "summer", "winter") == 2500
     assert {link.tags for link in store.primary.values()} == {("winter",)}
     assert [len(codes) for codes in store.called("change_many")] == [1000, 1000, 500]

@@ -146,7 +146,7 @@ async def test_a_cached_link_is_not_shown_in_another_space(links: LinkService) -
     for call in (
         links.get(ADMIN, "cat"),
         links.update(ADMIN, "cat", Change(expires_at=None), HOSTS),
-        links.rename_tag(ADMIN, "pets", "animals"),
+        links.tags.rename(ADMIN, "pets", "animals"),
     ):
         with pytest.raises(NotFound):
             await call
@@ -155,20 +155,20 @@ async def test_a_cached_link_is_not_shown_in_another_space(links: LinkService) -
         assert await links.count_changes(ADMIN, selected, disabling, HOSTS) == 0
         assert (await links.change_many(ADMIN, selected, disabling, HOSTS)).count == 0
         assert await links.count_changes(TEAM, selected, disabling, HOSTS) == 1
-    await links.delete_tag(ADMIN, "pets")
+    await links.tags.delete(ADMIN, "pets")
     assert dataclasses.replace(await links.get(TEAM, "cat"), updated_at=cat.updated_at) == cat
 
 
 async def test_each_space_has_its_own_tags_and_limit(links: LinkService, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("urlshortener.links.service.MAX_CREATED_TAGS", 2)
+    monkeypatch.setattr("urlshortener.links.tag_service.MAX_CREATED_TAGS", 2)
     for principal in (ADMIN, TEAM):
         for name in ("pets", "cats", "pets"):
-            await links.create_tag(principal, name)
+            await links.tags.create(principal, name)
     with pytest.raises(InvalidRequest, match="At most 2 tags"):
-        await links.create_tag(TEAM, "dogs")
+        await links.tags.create(TEAM, "dogs")
     for name in ("pets", "cats"):
-        await links.rename_tag(TEAM, name, "animals")
-    await links.delete_tag(ADMIN, "animals")
-    await links.delete_tag(ADMIN, "cats")
-    assert await links.tags(TEAM) == [TagCount("animals", 0)]
-    assert await links.tags(ADMIN) == [TagCount("pets", 0)]
+        await links.tags.rename(TEAM, name, "animals")
+    await links.tags.delete(ADMIN, "animals")
+    await links.tags.delete(ADMIN, "cats")
+    assert await links.tags.most_used(TEAM) == [TagCount("animals", 0)]
+    assert await links.tags.most_used(ADMIN) == [TagCount("pets", 0)]

@@ -25,7 +25,7 @@ from urlshortener.errors import (
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
 from urlshortener.links.blocked_domains import BlockedDomains
-from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks, TagCount
+from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal, Draft, Link, added_redirects
 from urlshortener.links.own_hosts import OwnHosts
@@ -40,7 +40,7 @@ from urlshortener.links.selection import (
     LinkPage,
     PageCursor,
 )
-from urlshortener.links.tags import TagSummary, normalise_tag
+from urlshortener.links.tag_service import TagService
 from urlshortener.links.target_url import DEFAULT_SCHEMES, domain_of, normalise_domain
 from urlshortener.links.validation import REUSE_FIELDS, LinkValidator, NewLink, check_order
 from urlshortener.links.writer import LinkWriter
@@ -48,8 +48,6 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 
 _MAX_COMPARED = 100  # how many links with the same target are considered for reuse, newest first
-MAX_LISTED_TAGS = 1_000
-MAX_CREATED_TAGS = 1_000  # in each space; concurrent requests may exceed it slightly
 _MAX_RETRIES = 2  # for a link that somebody else changes at the same time
 _STEP_SECONDS = 0.002  # a usual link is validated in microseconds, but one with a huge host name takes 10 ms
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
@@ -82,6 +80,7 @@ class LinkService:
         self._now = now
         self._blocked_domains = blocked_domains or BlockedDomains()
         self._validator = LinkValidator(random_code, allowed_schemes, self._blocked_domains)
+        self.tags = TagService(repository, self._writer, now)
 
     async def stop(self) -> None:
         """Wait for writes in progress, but at most a few seconds."""
@@ -356,88 +355,6 @@ class LinkService:
         """Return the targets that `change_many` would give these links. Raises InvalidUrl or InvalidBody."""
         change = self._validator.check_bulk_change(change, own_hosts, self._now())
         return [change.new_target_of(link) for link in links]
-
-    async def tags(self, principal: Principal) -> Sequence[TagCount]:
-        """Return at most 1,000 tags and the number of their links, the most used tags first."""
-        principal.require(Role.VIEWER)
-        with timeout_as_unavailable():
-            async with asyncio.timeout(PAGE_SECONDS):
-                used = await self._repository.tags(MAX_LISTED_TAGS, space=principal.space)
-                created = await self._repository.created_tags(space=principal.space)
-        names = {tag.name for tag in used}
-        return [*used, *(TagCount(name, 0) for name in created if name not in names)][:MAX_LISTED_TAGS]
-
-    async def tag_names(self, principal: Principal, limit: int) -> Sequence[str]:
-        """Return the first tags in use, sorted by name."""
-        principal.require(Role.VIEWER)
-        return sorted(await self._repository.tag_sizes("", limit, space=principal.space))
-
-    async def tag_summaries(self, principal: Principal, first: str, limit: int) -> Sequence[TagSummary]:
-        """Return the tags in use, sorted by name, beginning with `first` or the next name after it."""
-        principal.require(Role.VIEWER)
-        first = first.lower().replace("\0", "")
-        return await self._repository.tag_summaries(first, limit, space=principal.space)
-
-    async def create_tag(self, principal: Principal, name: str) -> TagCount:
-        """Create a tag that exists until it is deleted, even if no link has it. The tag may already exist.
-
-        Raises InvalidBody if the name is invalid, or if the space has too many such tags.
-        """
-        principal.require(Role.EDITOR)
-        name = normalise_tag(name, "name")
-        created = await self._repository.created_tags(space=principal.space)
-        if name not in created and len(created) >= MAX_CREATED_TAGS:
-            detail = Message("At most %(max)s tags can be created. Delete another tag first.", max=MAX_CREATED_TAGS)
-            raise InvalidBody(detail, "name")
-        links = await self.count(principal, LinkFilter(tag=name))
-        await self._repository.create_tag(name, space=principal.space)
-        return TagCount(name, links)
-
-    async def rename_tag(self, principal: Principal, tag: str, name: str) -> int:
-        """Rename a tag on all links. Return the number of changed links. Some links may already have the new tag.
-
-        Raises InvalidBody, Incomplete if there was not enough time for all links, or NotFound if neither tag exists.
-        After any Unavailable error, call this method again to change the remaining links.
-        """
-        principal.require(Role.EDITOR)
-        old, new = normalise_tag(tag), normalise_tag(name, "name")
-        changed = 0
-        if old != new:
-            await self._repository.rename_created_tag(old, new, space=principal.space)
-            change = BulkChange(add_tags=(new,), remove_tags=(old,))
-            changed = await self._writer.change_tagged(
-                old, change, self._now(), space=principal.space, by=principal.name
-            )
-        if changed:  # otherwise, a concurrent request may have given the links another name
-            await self._repository.record_tag_rename(old, new, space=principal.space)
-        elif not await self._has_tag(principal.space, new):
-            raise NotFound(Message("No link has this tag."))
-        return changed
-
-    async def finish_tag_rename(self, principal: Principal, tag: str, name: str) -> None:
-        """Complete a rename after `change_many` has changed the links of a tag. Raises InvalidBody."""
-        principal.require(Role.EDITOR)
-        old, new = normalise_tag(tag), normalise_tag(name, "name")
-        if old != new:
-            await self._repository.rename_created_tag(old, new, space=principal.space)
-            await self._repository.record_tag_rename(old, new, space=principal.space)
-
-    async def find_new_tag_name(self, principal: Principal, tag: str) -> str | None:
-        """Return the current name of a renamed tag, or None while a link has the old name. Raises InvalidBody."""
-        principal.require(Role.VIEWER)
-        return await self._repository.find_new_tag_name(normalise_tag(tag), space=principal.space)
-
-    async def _has_tag(self, space: str, tag: str) -> bool:
-        is_created = tag in await self._repository.created_tags(space=space)
-        return is_created or bool(await self._repository.find_codes(LinkFilter(tag=tag, space=space), 1))
-
-    async def delete_tag(self, principal: Principal, tag: str) -> None:
-        """Delete a tag, and remove it from all links. Raises InvalidBody, or Incomplete like `rename_tag`."""
-        principal.require(Role.EDITOR)
-        tag = normalise_tag(tag)
-        await self._repository.forget_tag(tag, space=principal.space)
-        change = BulkChange(remove_tags=(tag,))
-        await self._writer.change_tagged(tag, change, self._now(), space=principal.space, by=principal.name)
 
     async def get(self, principal: Principal, code: str) -> Link:
         """Read a link from the primary database. Raises NotFound."""

@@ -122,7 +122,7 @@ async def test_adding_a_tag_to_many_links_is_not_undone_by_renaming_it(
 ) -> None:
     await create(links, clock, *CODES[:5])
     await links.service.change_many(INTRUDER, CODES[:5], BulkChange(add_tags=("spam",)), NO_HOSTS)
-    await links.service.rename_tag(ADMIN, "spam", "review")
+    await links.service.tags.rename(ADMIN, "spam", "review")
     assert "5 links /link004 /link003" in text_of(await browser.get("/ui/activity?name=ci"))
-    await links.service.delete_tag(ADMIN, "review")
+    await links.service.tags.delete(ADMIN, "review")
     assert "5 links /link004 undone" in text_of(await browser.get("/ui/activity?name=ci"))

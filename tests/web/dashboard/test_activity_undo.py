@@ -121,7 +121,7 @@ async def test_undo_keeps_tags_that_were_added_later(browser: httpx.AsyncClient,
 async def test_undo_removes_an_added_tag_that_was_renamed(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat", tags="pets")
     await links.service.update(INTRUDER, "cat", Change(tags=("pets", "spam")), NO_HOSTS)
-    await links.service.rename_tag(ADMIN, "spam", "review")
+    await links.service.tags.rename(ADMIN, "spam", "review")
     await press(browser, await browser.get("/ui/activity?name=ci"), "Undo this change to cat")
     assert (await links.service.get(ADMIN, "cat")).tags == ("pets",)
 

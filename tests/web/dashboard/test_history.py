@@ -58,8 +58,8 @@ async def test_every_way_to_change_a_link_records_who_did_it(shortener: httpx.As
     await service.update(replace(ANA, name="update"), "cat", Change(title="Cat"), HOSTS)
     await service.change_many(replace(ANA, name="codes"), ["cat"], BulkChange(enabled=False), HOSTS)
     await service.change_many(replace(ANA, name="filter"), LinkFilter(tag="a"), BulkChange(enabled=True), HOSTS)
-    await service.rename_tag(replace(ANA, name="rename"), "a", "b")
-    await service.delete_tag(replace(ANA, name="untag"), "b")
+    await service.tags.rename(replace(ANA, name="rename"), "a", "b")
+    await service.tags.delete(replace(ANA, name="untag"), "b")
     await service.delete(replace(ANA, name="delete"), "cat")
     await service.restore(replace(ANA, name="restore"), "cat", NO_CHANGE, HOSTS)
     history = (await shortener.get("/api/v1/urls/cat/history")).json()
@@ -235,7 +235,7 @@ async def test_an_added_tag_can_be_undone_after_it_was_renamed(
     await links.service.create(ADMIN, NewLink("https://example.com/", "cat", tags=["pets"]), HOSTS)
     await links.service.update(ANA, "cat", Change(tags=("pets", "sale")), HOSTS)
     for old, new in pairwise(("sale", *names)):
-        await links.service.rename_tag(ADMIN, old, new)
+        await links.service.tags.rename(ADMIN, old, new)
     await links.service.create(ADMIN, NewLink("https://example.com/", "dog", tags=["sale"]), HOSTS)
     assert 'name="undo" value="2"' in (await browser.get(HISTORY)).text
     result = await browser.post(HISTORY, data={"undo": "2"}, follow_redirects=True)
@@ -253,7 +253,7 @@ async def test_undo_keeps_an_earlier_tag_that_was_merged_with_the_added_one(
     await links.service.create(ADMIN, NewLink("https://example.com/", "cat", tags=["pets"]), HOSTS)
     await links.service.update(ANA, "cat", Change(tags=("pets", "sale")), HOSTS)
     for old, new in renames:
-        await links.service.rename_tag(ADMIN, old, new)
+        await links.service.tags.rename(ADMIN, old, new)
     assert (await browser.post(HISTORY, data={"undo": "2"})).is_redirect
     assert (await links.service.get(ADMIN, "cat")).tags == (renames[-1][1],)
 
@@ -261,7 +261,7 @@ async def test_undo_keeps_an_earlier_tag_that_was_merged_with_the_added_one(
 async def test_an_added_tag_can_be_undone_after_its_merge_was_undone(browser: httpx.AsyncClient, links: Links) -> None:
     await links.service.create(ADMIN, NewLink("https://example.com/", "cat", tags=["pets"]), HOSTS)
     await links.service.update(ANA, "cat", Change(tags=("pets", "sale")), HOSTS)
-    await links.service.rename_tag(ADMIN, "sale", "pets")
+    await links.service.tags.rename(ADMIN, "sale", "pets")
     for version, tags in (("3", ("pets", "sale")), ("2", ("pets",))):
         await browser.post(HISTORY, data={"undo": version})
         assert (await links.service.get(ADMIN, "cat")).tags == tags

@@ -90,7 +90,7 @@ async def test_an_added_tag_is_removed_after_it_was_renamed_or_merged(
     browser: httpx.AsyncClient, links: Links, new_name: str
 ) -> None:
     page = await act(browser, action="add_tag", tag="sale")
-    await links.service.rename_tag(BEN, "sale", new_name)
+    await links.service.tags.rename(BEN, "sale", new_name)
     assert "Removed the tag from /cat, /dog." in text_of(await press_undo(browser, page))
     assert [link.tags for link in await read(links)] == [("pets",), ()]
 
@@ -100,7 +100,7 @@ async def test_a_later_tag_is_kept_if_the_added_tag_was_merged_into_it(
 ) -> None:
     page = await act(browser, action="add_tag", tag="sale")
     await links.service.update(BEN, "dog", Change(tags=("offer", "sale")), HOSTS)
-    await links.service.rename_tag(BEN, "sale", "offer")
+    await links.service.tags.rename(BEN, "sale", "offer")
     await press_undo(browser, page)
     assert [link.tags for link in await read(links)] == [("pets",), ("offer",)]
 

@@ -23,7 +23,7 @@ def tags_router(links: LinkService) -> APIRouter:
 
         The response has at most 1,000 tags.
         """
-        return TagList([Tag(tag.name, tag.links) for tag in await links.tags(request.state.principal)])
+        return TagList([Tag(tag.name, tag.links) for tag in await links.tags.most_used(request.state.principal)])
 
     @router.post("", status_code=201, responses=problems(400, 401, 413, 415, 422, 503))
     async def create_tag(request: Request, body: TagCreate) -> Tag:
@@ -31,7 +31,7 @@ def tags_router(links: LinkService) -> APIRouter:
 
         The request can be repeated. Links can also get tags that were not created first.
         """
-        tag = await links.create_tag(request.state.principal, body.name)
+        tag = await links.tags.create(request.state.principal, body.name)
         return Tag(tag.name, tag.links)
 
     @router.patch("/{tag:path}", responses=problems(400, 401, 404, 413, 415, 422, 503))
@@ -41,7 +41,7 @@ def tags_router(links: LinkService) -> APIRouter:
         If another tag already has the new name, the two tags are merged. After a 503 response, repeat the request to
         continue.
         """
-        changed = await links.rename_tag(request.state.principal, tag, body.name)
+        changed = await links.tags.rename(request.state.principal, tag, body.name)
         return RenamedTag(normalise_tag(body.name), changed)
 
     @router.delete("/{tag:path}", status_code=204, response_class=Response, responses=problems(401, 404, 422, 503))
@@ -50,6 +50,6 @@ def tags_router(links: LinkService) -> APIRouter:
 
         After a 503 response, repeat the request to continue.
         """
-        await links.delete_tag(request.state.principal, tag)
+        await links.tags.delete(request.state.principal, tag)
 
     return router

@@ -70,15 +70,15 @@ class GroupPages:
         as JSON, or null if it has not been renamed.
         """
         if "names" in request.query_params:
-            names = await self._links.tag_names(principal, _SUGGESTED_TAGS)
+            names = await self._links.tags.names(principal, _SUGGESTED_TAGS)
             return JSONResponse(names, headers={"Cache-Control": "no-store"})
         if old_name := request.query_params.get("renamed"):
-            name = await self._links.find_new_tag_name(principal, old_name)
+            name = await self._links.tags.find_new_name(principal, old_name)
             return JSONResponse(name, headers={"Cache-Control": "no-store"})
         first = request.query_params.get("start", "").strip()[:MAX_TAG_LENGTH]
         view = replace(self._view_of_tags(request), start=first, is_sorted=request.query_params.get("sort") == "clicks")
         period = self._clicks.periods(view, is_group=True)[0] if view.period_parameters else None
-        tags = await self._links.tag_summaries(principal, first, _TAGS_ON_A_PAGE + 1)
+        tags = await self._links.tags.summaries(principal, first, _TAGS_ON_A_PAGE + 1)
         shown = list(tags[:_TAGS_ON_A_PAGE])
         if "csv" in request.query_params:
             return csv_download(await self._tags_as_csv(view, shown), ["tags"], period, self._analytics.calendar.zone)
@@ -129,7 +129,7 @@ class GroupPages:
         try:
             group = await self._analytics.find_group(tag)
         except NotFound:
-            if name := await self._links.find_new_tag_name(principal, tag):
+            if name := await self._links.tags.find_new_name(principal, tag):
                 return _open_renamed(request, name)
             if is_scripted(request):  # the browser shows the error on the current page
                 raise

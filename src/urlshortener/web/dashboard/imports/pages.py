@@ -156,7 +156,7 @@ class ImportPages:
     async def _campaign_tag(self, principal: Principal, table: LinkTable) -> str:
         """Suggest the campaign of a table as a tag, so that the campaign has a report."""
         tag = as_tag(await asyncio.to_thread(lambda: table.untagged_campaign))
-        renamed = tag and await self._links.find_new_tag_name(principal, tag)
+        renamed = tag and await self._links.tags.find_new_name(principal, tag)
         return renamed or tag
 
     async def _submit_checked(

@@ -283,9 +283,9 @@ class ChangePages:
         if form["action"] not in _TAG_ACTIONS:
             return _finished(view, form, count)
         if count and form["action"] == "rename_tag":
-            await self._links.finish_tag_rename(principal, view.tag, form["tag"])
+            await self._links.tags.finish_rename(principal, view.tag, form["tag"])
         elif count:
-            await self._links.delete_tag(principal, view.tag)
+            await self._links.tags.delete(principal, view.tag)
         return _finished_tag(form, count)
 
     async def _confirm(self, principal: Principal, view: ListView, form: Mapping[str, str], total: int) -> Response:

@@ -165,7 +165,7 @@ class ListPages:
 
     async def _find_renamed(self, principal: Principal, tags: Iterable[str]) -> Mapping[str, str]:
         """Map each renamed tag to its current name."""
-        return {tag: name for tag in tags if (name := await self._links.find_new_tag_name(principal, tag))}
+        return {tag: name for tag in tags if (name := await self._links.tags.find_new_name(principal, tag))}
 
     async def _copy(self, principal: Principal, code: str, new_code: str, own_hosts: OwnHosts) -> Link:
         """Create a link with the same settings as an existing one. Raises InvalidRequest."""
@@ -276,7 +276,7 @@ class ListPages:
             has_undo_failed=request.query_params.get("done") in ("undo_failed", "undo_partly_failed"),
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
-            new_tag_name=view.tag and not page.links and await self._links.find_new_tag_name(principal, view.tag),
+            new_tag_name=view.tag and not page.links and await self._links.tags.find_new_name(principal, view.tag),
             deleted_code=deleted_code,
             creators=creators,
             is_domain_blocked=view.domain and self._links.is_blocked(view.domain),
