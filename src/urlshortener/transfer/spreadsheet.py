@@ -8,11 +8,13 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
 from typing import Any
+from urllib.parse import parse_qsl
 
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.field_synonyms import find, nearest, plain_name
 from urlshortener.links.link import ClickTotal, Link
 from urlshortener.links.tags import split_tags
+from urlshortener.links.url_parameters import split_at_query
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import TableRow, read_table
@@ -24,8 +26,11 @@ _MAX_SHOWN = 64  # longer names are truncated in error messages
 # `field_synonyms` treats these names as synonyms of fields, but columns with these names contain something else:
 # a whole URL instead of a code, a duration instead of a time, or the opposite of `enabled`.
 _NOT_SYNONYMS = {"shorturl", "expiresin", "expirein", "ttl", "disabled", "archived", "paused"}
+# Columns of an export that repeat a parameter of the URL. Without the suffix, the import page would add them to the URL.
+_UTM_COLUMNS = {f"{name}_in_url": name for name in ("utm_source", "utm_medium", "utm_campaign")}
 # Columns that an export or an error file contains in addition to the fields of a new link.
 _IGNORED = {"id", "created", "createdat", "datecreated", "updatedat", "clicks", "lastclickat", "error"}
+_IGNORED.update(map(plain_name, _UTM_COLUMNS))
 _TRUE = {"true", "yes", "1", "wahr", "vrai", "verdadero", "verdadeiro", "vero", "waar"}
 _FALSE = {"false", "no", "0", "falsch", "faux", "falso", "onwaar"}
 
@@ -203,6 +208,7 @@ EXPORTED_COLUMNS = (
     "forward_path",
     "enabled",
     "created_at",
+    *_UTM_COLUMNS,
 )
 
 
@@ -220,7 +226,9 @@ def link_cells(link: Link, origin: str, clicks: ClickTotal | None) -> Sequence[s
 
     Unless the link is disabled or has expired, `read_links` converts the cells back to the same values.
     """
+    query = dict(parse_qsl(split_at_query(link.target)[1])) if "utm_" in link.target else {}
     special = {
+        **{column: query.get(name) for column, name in _UTM_COLUMNS.items()},
         "url": link.target,
         "short_url": f"{origin}/{link.code}",
         "clicks": 0 if clicks is None else clicks.clicks,

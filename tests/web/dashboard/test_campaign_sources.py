@@ -9,6 +9,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, access_event
+from tests.web.dashboard.imports import preview
 from tests.web.dashboard.pages import figures, follow, shorten, text_of
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
@@ -142,3 +143,13 @@ async def test_referrers_are_explained_only_beside_campaign_sources(
     page = text_of(await browser.get("/ui/clicks"))
     assert "Referrer" in page
     assert ("the site that visitors came from" in page) == is_explained
+
+
+async def test_the_export_of_links_has_their_channels_and_an_import_ignores_them(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/?utm_source=e%20mail&utm_campaign==1#utm_medium=no", code="cat")
+    exported = (await browser.get("/ui/links.csv")).text.removeprefix("\ufeff")
+    [row] = csv.DictReader(exported.splitlines())
+    assert [row[f"utm_{name}_in_url"] for name in ("source", "medium", "campaign")] == ["e mail", "", "'=1"]
+    edited = exported.replace("e%20mail", "radio").replace("cat,", "dog,")
+    page = await preview(browser, edited)
+    assert "utm_source=radio" in page.text and "e mail" not in page.text and "_in_url" not in page.text
