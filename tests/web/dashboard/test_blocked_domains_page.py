@@ -264,8 +264,9 @@ async def test_a_domain_can_be_entered_as_a_url(browser: httpx.AsyncClient, type
         ("a.example b.example", "This is not a domain."),
         ("ana@evil.example", "This is not a domain."),
         ("a." * 200 + "example", "This is not a domain."),
-        ("203.0.113.0/24", "Enter one complete address."),
-        ("203.0.113", "Enter one complete address."),
+        ("203.0.113.0/24", "Enter one complete IP address."),
+        ("http://203.0.113.0/255.255.255.0", "Enter one complete IP address."),
+        ("https://203.0.113", "Enter one complete IP address."),
         ("http://s.example/cat", "Enter the target of the link instead."),
     ],
 )
@@ -294,10 +295,16 @@ async def test_a_long_list_has_several_pages(browser: httpx.AsyncClient, clock: 
     assert "More domains" not in second.text
 
 
-async def test_a_short_link_leads_to_the_form_for_its_domain(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://login.evil.example/", code="bad")
+async def test_a_short_link_leads_to_the_form_for_its_domain(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, clock: Clock
+) -> None:
+    fields = {"code": "Bad", "url": "https://login.evil.example/", "expires_at": SOONER, "expired_url": EVIL}
+    await shortener.post(URLS, json=fields)
     page = await submit(browser, domain="http://s.example/bad")
     assert 'value="login.evil.example"' in page.text and listed(page) == []
+    await shortener.patch(f"{URLS}/Bad", json={"expires_at": (clock.at + timedelta(hours=1)).isoformat()})
+    clock.advance(hours=2)
+    assert 'value="evil.example"' in (await submit(browser, domain="http://s.example/Bad")).text
 
 
 async def test_unblocking_a_domain_names_subdomains_that_stay_blocked(browser: httpx.AsyncClient) -> None:

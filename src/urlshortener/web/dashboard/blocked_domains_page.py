@@ -1,15 +1,16 @@
 """The page on which admins block domains, so that no new link can lead to them."""
 
 import re
+from collections.abc import Callable
 from contextlib import suppress
+from datetime import datetime
 from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.blocklist.store import BlockedDomainStore
-from urlshortener.errors import InvalidRequest, InvalidUrl, Unavailable
-from urlshortener.link_key import is_link_key
+from urlshortener.errors import InvalidRequest, InvalidUrl, NotFound, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import DISABLED, LinkFilter
@@ -26,16 +27,19 @@ from urlshortener.web.public_url import PublicUrl
 
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
-_ADDRESS_OR_RANGE = re.compile(r"[0-9.]+(/[0-9]{1,2})?")
+_ADDRESS_OR_RANGE = re.compile(r"https?://(?P<address>[0-9.]*[0-9])\.?(?P<mask>/[0-9.]+)?/?", re.IGNORECASE)
 
 
 class BlockedDomainsPage:
     """Lists the blocked domains, with a form to block another one."""
 
-    def __init__(self, store: BlockedDomainStore, links: LinkService, public_url: PublicUrl) -> None:
+    def __init__(
+        self, store: BlockedDomainStore, links: LinkService, public_url: PublicUrl, now: Callable[[], datetime]
+    ) -> None:
         self._store = store
         self._links = links
         self._public_url = public_url
+        self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the page. With the parameter `domain`, also say whether it is blocked, and how many links lead to it."""
@@ -52,20 +56,27 @@ class BlockedDomainsPage:
             await self._store.unblock(principal, domain)
             return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain, 'unblocked': 1})}")
         typed = form.get("domain", "")
-        if domain := await self._domain_of_short_link(request, principal, typed):  # the admin must confirm it
-            return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
         try:
-            domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
-            await self._store.block(principal, domain)
+            if target := await self._target_of_short_link(request, principal, typed):
+                domain = _domain_in(target)  # not blocked yet, because the admin has not seen it
+            else:
+                domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
+                await self._store.block(principal, domain)
         except InvalidRequest as error:
             return await self._page(request, principal, typed=typed, error=error)
         return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
 
-    async def _domain_of_short_link(self, request: Request, principal: Principal, text: str) -> str:
-        """Return the domain to which a short URL leads, or an empty string if the text is something else."""
+    async def _target_of_short_link(self, request: Request, principal: Principal, text: str) -> str:
+        """Return where a short URL leads, or an empty string if the text is not the URL of a link."""
         code = code_or_text(text, self._public_url.of(request.scope))
-        link = (await self._links.get_many(principal, [code])).get(code) if code != text and is_link_key(code) else None
-        return domain_of(link.target) if link else ""
+        if code == text:
+            return ""
+        try:
+            link = await self._links.get(principal, code)
+        except NotFound:
+            return ""
+        has_expired = link.expires_at is not None and link.expires_at <= self._now()
+        return link.expired_url if has_expired and link.expired_url else link.target
 
     async def _page(
         self,
@@ -80,7 +91,7 @@ class BlockedDomainsPage:
         start, blocking_domain = page_start(request, "start"), self._store.current.find(domain)
         listed = await self._store.list(principal, _DOMAINS_ON_A_PAGE + 1, start)
         link_count = await self._count_links(principal, LinkFilter(domain=domain)) if domain else 0
-        disabled = LinkFilter(domain=domain, state=DISABLED)
+        disabled, was_unblocked = LinkFilter(domain=domain, state=DISABLED), "unblocked" in request.query_params
         return await render(
             "blocked_domains.html",
             domain=domain,
@@ -90,12 +101,12 @@ class BlockedDomainsPage:
             blocked_subdomains=sorted(
                 each for each in self._store.current.in_database or () if each.endswith(f".{domain}")
             ),
-            was_unblocked="unblocked" in request.query_params,
+            was_unblocked=was_unblocked,
             link_count=link_count,
             has_other_spaces=bool(blocking_domain) and await self._store.has_other_spaces(),
             disabled_count=await self._count_links(principal, disabled) if link_count != 0 else 0,
             max_count=_MAX_COUNTED_LINKS,
-            typed=typed if blocking_domain or not domain else domain,
+            typed=typed if blocking_domain or was_unblocked or not domain else domain,
             errors={"domain": error_message(error)} if error else {},
             listed=listed[:_DOMAINS_ON_A_PAGE],
             start=start,
@@ -115,8 +126,9 @@ class BlockedDomainsPage:
 def _domain_to_block(text: str, own_hosts: OwnHosts) -> str:
     """Like `_domain_in`, but reject this service's own address, and ranges of IP addresses."""
     domain = _domain_in(text)
-    if _ADDRESS_OR_RANGE.fullmatch(text) and text != domain:
-        raise InvalidUrl(Message("Ranges of IP addresses cannot be blocked. Enter one complete address."))
+    typed = _ADDRESS_OR_RANGE.fullmatch(_as_url(text))
+    if typed and (typed["mask"] or typed["address"] != domain):
+        raise InvalidUrl(Message("Enter one complete IP address. Ranges cannot be blocked."))
     try:
         own_hosts.check(normalise_url(_as_url(text)))
     except InvalidUrl:
