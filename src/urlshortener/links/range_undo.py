@@ -39,7 +39,7 @@ class ChangeRange:
 
     @property
     def can_be_undone(self) -> bool:
-        """False for URLs, and for the changes of a bulk undo, which has probably disabled an intruder's links."""
+        """False for URL changes. Also false for a bulk undo, because reversing it could enable an intruder's links."""
         return self.field in _FIELDS and bool(self.author) and not self.author.startswith(UNDO_NAME_PREFIX)
 
     def includes(self, change: LinkChange) -> bool:
@@ -69,35 +69,37 @@ class RangeUndo:
 
     links: LinkService
     admin: Principal
-    changes: ChangeRange  # `can_be_undone` must be true
+    change_range: ChangeRange  # `can_be_undone` must be true
     own_hosts: OwnHosts
     now: datetime
 
     async def step(self, before: ChangeCursor | None = None) -> RangeStep:
-        """Undo the changes to up to 50 links, newest first. Each link appears in only one step."""
-        selection = ActivityFilter(self.changes.author, self.changes.since)
-        before = before or ChangeCursor(self.changes.until + timedelta.resolution, "", 0)
+        """Undo the changes to up to 50 links, newest first."""
+        selection = ActivityFilter(self.change_range.author, self.change_range.since)
+        before = before or ChangeCursor(self.change_range.until + timedelta.resolution, "", 0)
         found = await self.links.activity(self.admin, selection, _CHANGES_PER_STEP + 1, before)
-        entries = [entry for entry in found[:_CHANGES_PER_STEP] if self.changes.includes(entry.change)]
-        codes = {entry.code for entry in entries}
-        links = await self.links.get_many(self.admin, codes)
-        histories = await self.links.histories(self.admin, codes, SEARCHED_CHANGES)
+        entries = [entry for entry in found[:_CHANGES_PER_STEP] if self.change_range.includes(entry.change)]
+        newest = {entry.code: entry for entry in reversed(entries)}
+        links = await self.links.get_many(self.admin, newest)
+        histories = await self.links.histories(self.admin, newest, SEARCHED_CHANGES)
         results = defaultdict[_Result, list[str]](list)
-        for entry in entries:
+        for entry in newest.values():
             link, history = links.get(entry.code), histories.get(entry.code)
-            if link and history and self._is_newest(entry, history):  # otherwise, it was purged or already handled
+            if link and history and self._is_newest(entry, history):  # otherwise, it was purged or in an earlier step
                 results[await self._try_undo(link, history)].append(entry.code)
         cursor = found[_CHANGES_PER_STEP - 1].cursor if len(found) > _CHANGES_PER_STEP else None
         return RangeStep(results[_Result.UNDONE], results[_Result.SKIPPED], cursor)
 
     def _is_newest(self, entry: ActivityEntry, history: LinkHistory) -> bool:
-        return not any(each.version > entry.change.version and self.changes.includes(each) for each in history.changes)
+        return not any(
+            each.version > entry.change.version and self.change_range.includes(each) for each in history.changes
+        )
 
     async def _try_undo(self, link: Link, history: LinkHistory) -> _Result:
         """Give the field its value from before the range."""
-        if history.next is not None and history.changes[-1].changed_at >= self.changes.since:
+        if history.next is not None and history.changes[-1].changed_at >= self.change_range.since:
             return _Result.SKIPPED  # too many changes to know that value
-        field, in_range = self.changes.field, list(filter(self.changes.includes, history.changes))
+        field, in_range = self.change_range.field, list(filter(self.change_range.includes, history.changes))
         newest, oldest = in_range[0], in_range[-1]
         change = replace(newest, fields={field: (oldest.fields[field][0], newest.fields[field][1])})
         if _has_old_value(change, link, history):
@@ -112,7 +114,7 @@ class RangeUndo:
 
     async def _write(self, change: LinkChange, link: Link, history: LinkHistory) -> bool:
         """Return False if the link must be skipped."""
-        if self.changes.field != "deleted_at":
+        if self.change_range.field != "deleted_at":
             undo = plan_reversal(change, link, history, self.now).change
             if undo == NO_CHANGE or self._may_reactivate_hijack(link, replace(link, **undo.values), history):
                 return False
@@ -127,9 +129,9 @@ class RangeUndo:
         return True
 
     def _may_reactivate_hijack(self, before: Link, after: Link, history: LinkHistory) -> bool:
-        if self.changes.author == self.admin.name or not added_redirects(before, after, self.now):
+        if self.change_range.author == self.admin.name or not added_redirects(before, after, self.now):
             return False
-        earlier_urls = find_earlier_urls(before, history, self.changes.author)
+        earlier_urls = find_earlier_urls(before, history, self.change_range.author)
         return earlier_urls is None or bool(earlier_urls)
 
 

@@ -76,7 +76,18 @@ async def test_a_request_is_undone_completely_although_the_row_shows_a_part(
     assert "disabled at least 250 links" in text_of(page)
     result = await send(browser, forms_of(page)[0])
     assert "Activity of key ci" in text_of(result) and "Undid the changes to 300 links." in text_of(result)
+    assert "key ci disabled at least 250 links" in text_of(result) and "This row may continue" in text_of(page)
     assert all(link.enabled for link in (await live_links(links, *codes)).values())
+
+
+async def test_a_change_shortly_before_a_bulk_change_is_kept(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES, "ended")
+    await links.service.update(INTRUDER, "ended", Change(enabled=False), NO_HOSTS)
+    clock.advance(seconds=10)
+    assert "to 5 links" in text_of(await send(browser, await change_all(browser, links, clock, DISABLE)))
+    assert not (await links.service.get(ADMIN, "ended")).enabled
 
 
 async def test_several_changes_to_a_link_are_undone_together_and_counted_once(
@@ -86,7 +97,7 @@ async def test_several_changes_to_a_link_are_undone_together_and_counted_once(
     await create(links, clock, *codes)
     for year in (2098, 2099):
         await links.service.change_many(INTRUDER, codes, BulkChange(expires_at=END.replace(year)), NO_HOSTS)
-        clock.advance(seconds=30)
+        clock.advance(seconds=3)
     page = await browser.get("/ui/activity")
     assert "This row combines separate changes, from" in text_of(page)
     [form] = forms_of(page)
@@ -100,7 +111,7 @@ async def test_each_tag_has_its_own_row_and_is_kept_if_somebody_added_it_again(
     await create(links, clock, *CODES)
     for tag in ("wrong", "right"):
         await links.service.change_many(INTRUDER, CODES, BulkChange(add_tags=(tag,)), NO_HOSTS)
-        clock.advance(seconds=30)
+        clock.advance(seconds=3)
     for tags in (("right",), ("right", "wrong")):
         await links.service.update(COLLEAGUE, "link1", Change(tags=tags), NO_HOSTS)
     clock.advance(minutes=1)

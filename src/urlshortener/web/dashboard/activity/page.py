@@ -102,7 +102,7 @@ class ActivityPage:
             message=is_link_key(result.get("code", "")) and message_of(result.get("done", ""), "1", [result["code"]]),
             has_failed=result.get("done") in ("undo_incomplete", "undo_failed"),
             row_undo=await read_result(self._links, principal, result),
-            row_undo_url=view.url(UNDO_ROW),
+            row_undo_path=UNDO_ROW,
             names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),

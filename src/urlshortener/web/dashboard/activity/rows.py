@@ -14,7 +14,8 @@ from urlshortener.web.dashboard.change_descriptions import count_that_fit
 
 _ROWS_ON_A_PAGE = 20
 _NAMED_LINKS = 3  # in a combined row; entries are only combined if there are more links than this
-_MAX_PAUSE = timedelta(minutes=2)  # between two entries of a row
+# Between two entries of a row. Changes are undone together, so a row should not combine unrelated ones.
+_MAX_PAUSE_OF_CREATIONS, _MAX_PAUSE_OF_CHANGES = timedelta(minutes=2), timedelta(seconds=5)
 _MAX_ENTRIES = 250  # on a page; this limits its time and its memory, because an entry can need 100 kB
 
 _CREATED = Message("created %(link)s")
@@ -66,7 +67,7 @@ class LinkRow:
         return self.entries[:_NAMED_LINKS]
 
     @property
-    def changes(self) -> ChangeRange:
+    def change_range(self) -> ChangeRange:
         """The changes in a combined row. It also includes the rest of a request that continues on another page."""
         newest, oldest = self.entries[0].change, self.entries[-1].change
         return ChangeRange(newest.changed_by, next(iter(newest.fields), ""), oldest.changed_at, newest.changed_at)
@@ -157,12 +158,12 @@ def _tag_action(run: Sequence[ActivityEntry]) -> str:
 
 
 def _belong_together(later: ActivityEntry, earlier: ActivityEntry, zone: tzinfo) -> bool:
-    is_same_request = later.change.changed_at == earlier.change.changed_at
+    pause = later.change.changed_at - earlier.change.changed_at  # zero within a request
     return (
         later.change.changed_by == earlier.change.changed_by
-        and later.change.changed_at - earlier.change.changed_at <= _MAX_PAUSE
+        and pause <= (_MAX_PAUSE_OF_CHANGES if later.change.fields else _MAX_PAUSE_OF_CREATIONS)
         and _action(later.change) == _action(earlier.change)
-        and (is_same_request or later.change.changed_tags == earlier.change.changed_tags)
+        and (not pause or later.change.changed_tags == earlier.change.changed_tags)
         and _day(later, zone) == _day(earlier, zone)
     )
 
