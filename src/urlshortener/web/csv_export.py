@@ -25,9 +25,10 @@ _HEADERS = {"Content-Disposition": 'attachment; filename="links.csv"'}
 _MAX_ATTEMPTS = 5
 _FIRST_DELAY_SECONDS = 0.5
 _MAX_DELAY_SECONDS = 4.0
-INCOMPLETE = "This file is incomplete, because the database did not respond. Download it again."
+_INCOMPLETE = "This file is incomplete, because the database did not respond. Download it again."
 
 Result = TypeVar("Result")
+Cursor = TypeVar("Cursor")
 Rows = Sequence[Sequence[str]]
 ReadClicks = Callable[[Principal, Sequence[Link]], Awaitable[Mapping[str, ClickTotal]]]
 """Returns the clicks of links by code. Links without clicks may be left out."""
@@ -56,20 +57,29 @@ async def link_rows(listed: Sequence[Link], origin: str, clicks: Mapping[str, Cl
 async def export_links(
     links: LinkService, principal: Principal, selection: LinkFilter, sort: str, origin: str, *, read_clicks: ReadClicks
 ) -> StreamingResponse:
-    """Return all links that match the filter. Only one page of links is in memory at a time.
-
-    The first page is read before the response begins, so that an error can still change the status.
-    """
+    """Return all links that match the filter. Only one page of links is in memory at a time."""
 
     async def read(after: PageCursor | None) -> tuple[str, PageCursor | None]:
         """Return the rows of a page, and the cursor of the next page."""
         page = await links.list(principal, LINKS_PER_PAGE, after, selection, sort)
         return await _rows(read_clicks, principal, page.links, origin), page.next
 
+    return await stream_csv(EXPORTED_COLUMNS, read, _HEADERS)
+
+
+async def stream_csv(
+    columns: Sequence[str],
+    read: Callable[[Cursor | None], Awaitable[tuple[str, Cursor | None]]],
+    headers: Mapping[str, str],
+) -> StreamingResponse:
+    """Send a table page by page. `read` returns the rows of a page, and the cursor of the next one or None.
+
+    The first page is read before the response begins, so that an error can still change the status.
+    """
     first = await read(None)
 
     async def parts() -> AsyncIterator[str]:
-        yield BYTE_ORDER_MARK + format_rows([EXPORTED_COLUMNS])
+        yield BYTE_ORDER_MARK + format_rows([columns])
         rows, after = first
         while True:
             yield rows
@@ -78,10 +88,10 @@ async def export_links(
             try:
                 rows, after = await read_with_retries(partial(read, after))
             except Unavailable:
-                yield format_rows([[INCOMPLETE]])
+                yield format_rows([[_INCOMPLETE]])
                 raise
 
-    return StreamedDownload(parts(), headers=_HEADERS, media_type="text/csv")
+    return StreamedDownload(parts(), headers=headers, media_type="text/csv")
 
 
 async def read_with_retries(read: Callable[[], Awaitable[Result]]) -> Result:

@@ -26,7 +26,9 @@ async def test_the_file_has_every_change_once(browser: httpx.AsyncClient, links:
     change = [at.isoformat().replace("+00:00", "Z"), "key ci", "link_changed", "link007"]
     fields = [["url", GOOD, EVIL], ["title", "", "'=1+1"], ["tags", "a", "a,b"]]
     assert rows[:3] == [change + field for field in fields]
-    assert [row[1:4] for row in rows[3:]] == [["admin", "link_created", code] for code in reversed(codes)]
+    assert [row[1:] for row in rows[3:]] == [
+        ["admin", "link_created", code, "url", "", GOOD] for code in reversed(codes)
+    ]
 
 
 async def test_the_file_has_the_filter_of_the_page(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:

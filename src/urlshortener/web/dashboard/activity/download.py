@@ -1,14 +1,16 @@
 """Sends the entries of the page "Activity" as a CSV file, for example for an audit."""
 
-from collections.abc import AsyncIterator, Iterator, Sequence
-from functools import partial
+from collections.abc import Iterator, Mapping, Sequence
 
 from starlette.responses import Response
 
-from urlshortener.errors import Unavailable
+from urlshortener.links.history import ActivityEntry, ChangeCursor
+from urlshortener.links.reversal import SEARCHED_CHANGES
+from urlshortener.links.service import LinkService
+from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_cell, format_rows
-from urlshortener.web.csv_export import BYTE_ORDER_MARK, INCOMPLETE, StreamedDownload, read_with_retries
+from urlshortener.web.csv_export import stream_csv
 from urlshortener.web.dashboard.activity.rows import AccountEntry, Entry, ReadEntries
 from urlshortener.web.dashboard.clicks.downloads import csv_headers
 
@@ -16,40 +18,49 @@ _COLUMNS = "time", "by", "action", "subject", "field", "old_value", "new_value"
 _ENTRIES_PER_READ = 100  # an entry can need 100 kB
 
 
-async def download_activity(read: ReadEntries, name: str) -> Response:
+async def download_activity(links: LinkService, principal: Principal, read: ReadEntries, name: str) -> Response:
     """Return all entries, newest first, with a row for each changed field. Times are in UTC.
 
-    `name` becomes a part of the file name. The first entries are read before the response begins, so that an error
-    can still change the status.
+    `name` becomes a part of the file name.
     """
-    first = await read(_ENTRIES_PER_READ, None)
 
-    async def parts() -> AsyncIterator[str]:
-        yield BYTE_ORDER_MARK + format_rows([_COLUMNS])
-        entries = first
-        while entries:
-            yield _format(entries)
-            try:
-                entries = await read_with_retries(partial(read, _ENTRIES_PER_READ, entries[-1].cursor))
-            except Unavailable:
-                yield format_rows([[INCOMPLETE]])
-                raise
+    async def read_part(before: ChangeCursor | None) -> tuple[str, ChangeCursor | None]:
+        """Return the rows of some entries, and the cursor of the next ones."""
+        entries = await read(_ENTRIES_PER_READ, before)
+        created = [entry.code for entry in entries if isinstance(entry, ActivityEntry) and not entry.change.fields]
+        targets = await _first_targets(links, principal, created)
+        return _format(entries, targets), entries[-1].cursor if len(entries) == _ENTRIES_PER_READ else None
 
-    return StreamedDownload(parts(), headers=csv_headers(["activity", name]), media_type="text/csv")
+    return await stream_csv(_COLUMNS, read_part, csv_headers(["activity", name]))
 
 
-def _format(entries: Sequence[Entry]) -> str:
-    rows = ((entry.change.changed_at, entry.change.changed_by, *row) for entry in entries for row in _details(entry))
+async def _first_targets(links: LinkService, principal: Principal, codes: Sequence[str]) -> Mapping[str, str]:
+    """Return the targets with which links were created, by code. Links with too many changes are left out."""
+    found = await links.get_many(principal, codes)
+    targets = {code: link.target for code, link in found.items() if link.version == 1}
+    for code, history in (await links.histories(principal, found.keys() - targets.keys(), SEARCHED_CHANGES)).items():
+        if history.next is None:
+            earlier = [change.fields["target"][0] for change in history.changes if "target" in change.fields]
+            targets[code] = earlier[-1] if earlier else found[code].target
+    return targets
+
+
+def _format(entries: Sequence[Entry], first_targets: Mapping[str, str]) -> str:
+    rows = (
+        (entry.change.changed_at, entry.change.changed_by, *row)
+        for entry in entries
+        for row in _details(entry, first_targets)
+    )
     return format_rows([escape_formula(format_cell(value)) for value in row] for row in rows)
 
 
-def _details(entry: Entry) -> Iterator[tuple[object, ...]]:
+def _details(entry: Entry, first_targets: Mapping[str, str]) -> Iterator[tuple[object, ...]]:
     """Yield the action, the subject, the field, and its old and new value."""
     if isinstance(entry, AccountEntry):
         change = entry.change
         yield change.action, change.account, change.role and "role", None, change.role
     elif not entry.change.fields:
-        yield "link_created", entry.code, None, None, None
+        yield "link_created", entry.code, "url", None, first_targets.get(entry.code)
     else:
         for field, (old, new) in entry.change.fields.items():
             yield "link_changed", entry.code, "url" if field == "target" else field, old, new

@@ -121,7 +121,7 @@ class ActivityPage:
         """Send all activity as a CSV file, or that of the exact `name` or the `link` in the query."""
         view = _View.read(request)
         read = partial(self._read_entries, principal, ActivityFilter(view.name or None, code=view.code or None))
-        return await download_activity(read, view.name or view.code)
+        return await download_activity(self._links, principal, read, view.name or view.code)
 
     async def _find(self, request: Request, principal: Principal, view: _View) -> tuple[_View, ActivityRows]:
         """Return the view with the full name, and its rows. The name of a key may be typed without its prefix."""
