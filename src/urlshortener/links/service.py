@@ -364,6 +364,12 @@ class LinkService:
             raise _not_found()
         return link
 
+    async def find_in_any_case(self, principal: Principal, code: str) -> Link | None:
+        """Return the link to which a short URL with this code refers. It may be deleted, but not purged."""
+        principal.require(Role.VIEWER)
+        link = (await self._repository.find_many([code])).get(code) if is_link_key(code) else None
+        return link if link and link.space == principal.space and link.target != PURGED_TARGET else None
+
     async def history(self, principal: Principal, code: str, limit: int, before: int | None = None) -> LinkHistory:
         """Return the newest changes of a link, or those before a version. The link may be deleted. Raises NotFound."""
         principal.require(Role.VIEWER)

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.blocklist.store import BlockedDomainStore
-from urlshortener.errors import InvalidRequest, InvalidUrl, NotFound, Unavailable
+from urlshortener.errors import InvalidRequest, InvalidUrl, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import DISABLED, LinkFilter
@@ -69,11 +69,8 @@ class BlockedDomainsPage:
     async def _target_of_short_link(self, request: Request, principal: Principal, text: str) -> str:
         """Return where a short URL leads, or an empty string if the text is not the URL of a link."""
         code = code_or_text(text, self._public_url.of(request.scope))
-        if code == text:
-            return ""
-        try:
-            link = await self._links.get(principal, code)
-        except NotFound:
+        link = await self._links.find_in_any_case(principal, code) if code != text else None
+        if link is None:
             return ""
         has_expired = link.expires_at is not None and link.expires_at <= self._now()
         return link.expired_url if has_expired and link.expired_url else link.target
