@@ -26,7 +26,7 @@ _MAX_SHOWN = 64  # longer names are truncated in error messages
 # `field_synonyms` treats these names as synonyms of fields, but columns with these names contain something else:
 # a whole URL instead of a code, a duration instead of a time, or the opposite of `enabled`.
 _NOT_SYNONYMS = {"shorturl", "expiresin", "expirein", "ttl", "disabled", "archived", "paused"}
-# Columns of an export that repeat a parameter of the URL. Without the suffix, the import page would add them to the URL.
+# Exported columns that repeat a parameter of the URL. Without the suffix, the import page would add them to the URL.
 _UTM_COLUMNS = {f"{name}_in_url": name for name in ("utm_source", "utm_medium", "utm_campaign")}
 # Columns that an export or an error file contains in addition to the fields of a new link.
 _IGNORED = {"id", "created", "createdat", "datecreated", "updatedat", "clicks", "lastclickat", "error"}

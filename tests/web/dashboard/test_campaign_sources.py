@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, access_event
-from tests.web.dashboard.imports import preview
+from tests.web.dashboard.imports import check
 from tests.web.dashboard.pages import figures, follow, shorten, text_of
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
@@ -151,5 +151,5 @@ async def test_the_export_of_links_has_their_channels_and_an_import_ignores_them
     [row] = csv.DictReader(exported.splitlines())
     assert [row[f"utm_{name}_in_url"] for name in ("source", "medium", "campaign")] == ["e mail", "", "'=1"]
     edited = exported.replace("e%20mail", "radio").replace("cat,", "dog,")
-    page = await preview(browser, edited)
+    page = await check(browser, edited)
     assert "utm_source=radio" in page.text and "e mail" not in page.text and "_in_url" not in page.text
