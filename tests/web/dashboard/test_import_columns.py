@@ -143,7 +143,7 @@ async def choose(browser: httpx.AsyncClient, page: httpx.Response, column: str, 
 
 async def test_another_field_for_a_recognised_column_is_previewed_first(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,Campaign name\nhttps://example.com/,Spring")
-    assert "Use “Campaign name” as" in text_of(page)
+    assert "Use “utm_campaign” as" in text_of(page)
     page = await choose(browser, page, "utm_campaign", "title")
     assert '<details id="columns" open>' in page.text
     [link] = await create(browser, TableForm(page.text).fields)
