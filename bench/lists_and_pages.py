@@ -154,6 +154,7 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
     _measure_activity_after_bulk_change(run, database, api, pages)
     _measure_blocked_domain(run, database, pages)
     _measure_full_export(run, database, pages, count)
+    _measure_activity_download(run, database, pages, count)
 
 
 def _measure_blocked_domain(run: Run, database: str, service: Service) -> None:
@@ -174,6 +175,15 @@ def _measure_full_export(run: Run, database: str, service: Service, count: int) 
     others = sum(rows.values()) - link_rows
     words = f"{database}: the ZIP file has {len(content) / 1e6:.0f} MB, {link_rows:,} links and {others:,} other rows"
     run.check(words, holds=link_rows == count and others > 0)
+
+
+def _measure_activity_download(run: Run, database: str, service: Service, count: int) -> None:
+    with signed_in(service.urls[0]) as client:
+        started = time.perf_counter()
+        content = client.get("/ui/activity.csv").raise_for_status().content
+        run.figure(f"{database}, download: all activity", "s", [time.perf_counter() - started], scales=False)
+    creations = content.count(b",link_created,")
+    run.check(f"{database}: the activity file has {creations:,} creations", holds=creations == count)
 
 
 def _measure_searches(run: Run, database: str, service: Service, count: int) -> None:
