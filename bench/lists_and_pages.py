@@ -412,6 +412,7 @@ def _tags_and_totals(count: int) -> list[str]:
         "UPDATE links SET enabled = false WHERE code >= 'ffff'",
         "INSERT INTO link_clicks (code, clicks, last_click_at) "
         "SELECT code, row_number() OVER (ORDER BY id), created_at FROM links WHERE code < '4'",
+        "UPDATE links SET version = version + 1 WHERE code >= 'c'",  # version 1 is the creation
         "INSERT INTO link_changes (code, version, changed_at, changed_by, changes) "
         """SELECT code, version, created_at, 'ana', '{"target":["https://example.com/","' || target || '"]}' """
         "FROM links WHERE code >= 'c'",
