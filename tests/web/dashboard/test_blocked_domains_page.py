@@ -136,6 +136,7 @@ async def test_a_client_that_repeats_the_url_can_disable_a_link(shortener: httpx
     assert (
         await shortener.patch(f"{URLS}/active", json={"url": "https://shop.evil.example/", "title": "x"})
     ).is_success
+    assert (await shortener.put(f"{URLS}/active", json={"url": "https://shop.evil.example/"})).status_code == 200
     for url, status in (("https://shop.evil.example/other", 422), ("https://shop.evil.example/", 200)):
         assert (await shortener.patch(f"{URLS}/active", json={"url": url, "enabled": False})).status_code == status
     assert (await shortener.head("/active")).status_code == 410
