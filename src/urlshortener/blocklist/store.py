@@ -13,7 +13,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from urlshortener.accounts.history import AccountChange, Action, record
 from urlshortener.clock import utc_now
 from urlshortener.database.base import Database, columns_of, fetch_all
-from urlshortener.database.schema import api_keys, blocked_domains
+from urlshortener.database.schema import blocked_domains
 from urlshortener.errors import Forbidden, InvalidBody, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS, BlockedDomains
 from urlshortener.links.target_url import normalise_domain
@@ -66,11 +66,6 @@ class BlockedDomainStore:
         statement = select(*columns_of(BlockedDomain, blocked_domains))
         statement = statement.order_by(_COLUMNS.blocked_at.desc(), _COLUMNS.domain).limit(limit).offset(offset)
         return [BlockedDomain(*row) for row in await self._database.read(partial(fetch_all, statement=statement))]
-
-    async def has_other_spaces(self) -> bool:
-        """Return whether other spaces may have links. Only keys can create links there, and keys are never deleted."""
-        statement = select(api_keys.c.space).where(api_keys.c.space != FIRST_SPACE).limit(1)
-        return bool(await self._database.read(partial(fetch_all, statement=statement)))
 
     async def block(self, principal: Principal, domain: str) -> None:
         """Reject new links to a domain and its subdomains. Does nothing if it is already blocked.

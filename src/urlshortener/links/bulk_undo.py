@@ -337,7 +337,7 @@ class BulkUndo:
         return not plan.needs_review and all(getattr(link, name) == value for name, value in values.items())
 
     async def _update(self, admin: Principal, link: Link, values: Mapping[str, Any], own_hosts: OwnHosts) -> Link:
-        """Set as many of the values as possible, and return the link. Disable it if a URL of the author remains."""
+        """Set as many of the values as possible, and return the link. Disable it if it keeps the author's URL."""
         if not values:
             return link
         update = partial(self._links.update, admin, link.code, own_hosts=own_hosts)

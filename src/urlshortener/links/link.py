@@ -94,21 +94,21 @@ class Link:
 
 def added_redirects(before: Link, after: Link, now: datetime) -> dict[str, str]:
     """Return the URLs to which `after` redirects at a time when `before` does not, by field. The past is ignored."""
-    earlier = _redirect_times(before, now)
+    earlier = redirect_periods(before, now)
     return {
         field: url
-        for (field, url), (start, end) in _redirect_times(after, now).items()
+        for (field, url), (start, end) in redirect_periods(after, now).items()
         if (field, url) not in earlier or start < earlier[field, url][0] or end > earlier[field, url][1]
     }
 
 
-def _redirect_times(link: Link, now: datetime) -> dict[tuple[str, str], tuple[datetime, datetime]]:
-    """Return from when until when a link redirects to each of its URLs, by field and URL."""
+def redirect_periods(link: Link, now: datetime) -> dict[tuple[str, str], tuple[datetime, datetime]]:
+    """Return the start and end of the period in which a link redirects to each URL, by field and URL."""
     if link.is_deleted or not link.enabled:
         return {}
     start, end = max(now, link.starts_at or now), max(now, link.expires_at or _FOREVER)
-    times = {("target", link.target): (start, end), ("expired_url", link.expired_url or ""): (end, _FOREVER)}
-    return {(field, url): (first, last) for (field, url), (first, last) in times.items() if url and first < last}
+    periods = {("target", link.target): (start, end), ("expired_url", link.expired_url or ""): (end, _FOREVER)}
+    return {(field, url): (first, last) for (field, url), (first, last) in periods.items() if url and first < last}
 
 
 @dataclass(frozen=True, slots=True)

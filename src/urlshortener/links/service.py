@@ -27,7 +27,7 @@ from urlshortener.links import codes
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
-from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal, Draft, Link, added_redirects
+from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal, Draft, Link, redirect_periods
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.repository import LinkRepository
 from urlshortener.links.resolver import PAGE_SECONDS, LinkResolver, timeout_as_unavailable
@@ -220,7 +220,7 @@ class LinkService:
         """Check and write a change. A link to a blocked domain must still have the version that was checked."""
         now = self._now()
         may_add_redirects = change.enabled is True or change.values.keys() & {*URL_FIELDS, *DATE_FIELDS}
-        current = await self._find_any(principal, code) if may_add_redirects else None
+        current = await self._find_including_deleted(principal, code) if may_add_redirects else None
         blocked = self._blocked_domains.blocked_urls(current) if current and not current.is_deleted else {}
         # Some clients send all fields. They must still be able to edit or disable a link to a blocked domain.
         values = {name: value for name, value in change.values.items() if (name, value) not in blocked.items()}
@@ -238,8 +238,7 @@ class LinkService:
             raise _not_found()
         return link
 
-    async def _find_any(self, principal: Principal, code: str) -> Link | None:
-        """Return a link, even if it is deleted."""
+    async def _find_including_deleted(self, principal: Principal, code: str) -> Link | None:
         return (await self.get_many(principal, [code])).get(code)
 
     def is_valid(self, change: Change, own_hosts: OwnHosts) -> bool:
@@ -256,9 +255,8 @@ class LinkService:
 
     def blocked_domains_of(self, link: Link) -> Sequence[str]:
         """Return the blocked domains to which a link redirects now or later, or would if it were enabled."""
-        disabled, enabled = (dataclasses.replace(link, enabled=each) for each in (False, True))
-        domains = set(map(domain_of, added_redirects(disabled, enabled, self._now()).values()))
-        return sorted(filter(self._blocked_domains.find, domains))
+        periods = redirect_periods(dataclasses.replace(link, enabled=True), self._now())
+        return sorted(filter(self._blocked_domains.find, {domain_of(url) for _, url in periods}))
 
     def would_reach_blocked_domain(self, link: Link, change: Change) -> bool:
         """Return whether a link would lead to a blocked domain again if it were changed and, if needed, restored."""
@@ -297,7 +295,7 @@ class LinkService:
         principal.require(Role.EDITOR)
         now, link = self._now(), None
         change = self._validator.check_change(change, own_hosts, now)
-        current = await self._find_any(principal, code)
+        current = await self._find_including_deleted(principal, code)
         _check_new_order(current, change)
         if current and self.would_reach_blocked_domain(current, change):
             change = dataclasses.replace(change, enabled=False)

@@ -2,6 +2,8 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
+EXPORTED_UTM_PARAMETERS = "utm_source", "utm_medium", "utm_campaign"
+
 
 def split_at_query(url: str) -> tuple[str, str, str]:
     """Return the text before the query, the query, and the fragment with its `#`. Also accepts invalid URLs."""

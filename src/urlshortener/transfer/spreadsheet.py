@@ -14,7 +14,7 @@ from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.field_synonyms import find, nearest, plain_name
 from urlshortener.links.link import ClickTotal, Link
 from urlshortener.links.tags import split_tags
-from urlshortener.links.url_parameters import split_at_query
+from urlshortener.links.url_parameters import EXPORTED_UTM_PARAMETERS, split_at_query
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import TableRow, read_table
@@ -27,7 +27,7 @@ _MAX_SHOWN = 64  # longer names are truncated in error messages
 # a whole URL instead of a code, a duration instead of a time, or the opposite of `enabled`.
 _NOT_SYNONYMS = {"shorturl", "expiresin", "expirein", "ttl", "disabled", "archived", "paused"}
 # Exported columns that repeat a parameter of the URL. Without the suffix, the import page would add them to the URL.
-_UTM_COLUMNS = {f"{name}_in_url": name for name in ("utm_source", "utm_medium", "utm_campaign")}
+_UTM_COLUMNS = {f"{name}_in_url": name for name in EXPORTED_UTM_PARAMETERS}
 # Columns that an export or an error file contains in addition to the fields of a new link.
 _IGNORED = {"id", "created", "createdat", "datecreated", "updatedat", "clicks", "lastclickat", "error"}
 _IGNORED.update(map(plain_name, _UTM_COLUMNS))

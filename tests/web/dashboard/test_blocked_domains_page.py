@@ -200,10 +200,13 @@ async def test_an_error_in_a_later_batch_says_how_many_links_were_changed(
     assert "Changed 2 links, but the next batch failed: /bad would lead" in text_of(page)
 
 
+async def test_a_single_space_is_not_mentioned(browser: httpx.AsyncClient) -> None:
+    assert "other spaces" not in (await submit(browser, domain="evil.example")).text
+
+
 async def test_the_page_says_that_it_does_not_cover_other_spaces(
     browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
 ) -> None:
-    assert "other spaces" not in (await submit(browser, domain="evil.example")).text
     await ApiKeys(sessions._database, clock).create(admin_of("team"), "ci", Role.EDITOR)
     assert "change --domain evil.example --disable" in text_of(await submit(browser, domain="evil.example"))
 

@@ -35,7 +35,7 @@ def document(app: FastAPI, routes: Sequence[BaseRoute]) -> dict[str, Any]:
     for operations in generated["paths"].values():
         for method, operation in operations.items():
             _use_docstring(operation)
-            _name_roles(method, operation)
+            _describe_roles(method, operation)
             _remove_validation_error(operation["responses"])
     for unused in ("HTTPValidationError", "ValidationError"):
         components["schemas"].pop(unused, None)
@@ -51,8 +51,8 @@ def _use_docstring(operation: dict[str, Any]) -> None:
         operation["description"] = description
 
 
-def _name_roles(method: str, operation: dict[str, Any]) -> None:
-    """Say in the description of the response 403 which roles may use an operation. The services enforce them."""
+def _describe_roles(method: str, operation: dict[str, Any]) -> None:
+    """List the allowed roles in the description of the 403 response. The services enforce them."""
     if "403" not in operation["responses"]:
         return
     if operation["tags"][0] in ("keys", "people"):

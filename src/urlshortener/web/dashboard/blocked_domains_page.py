@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 from starlette.requests import Request
 from starlette.responses import Response
 
+from urlshortener.analytics.service import AnalyticsService
 from urlshortener.blocklist.store import BlockedDomainStore
 from urlshortener.errors import InvalidRequest, InvalidUrl, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
@@ -34,10 +35,16 @@ class BlockedDomainsPage:
     """Lists the blocked domains, with a form to block another one."""
 
     def __init__(
-        self, store: BlockedDomainStore, links: LinkService, public_url: PublicUrl, now: Callable[[], datetime]
+        self,
+        store: BlockedDomainStore,
+        links: LinkService,
+        analytics: AnalyticsService,
+        public_url: PublicUrl,
+        now: Callable[[], datetime],
     ) -> None:
         self._store = store
         self._links = links
+        self._analytics = analytics
         self._public_url = public_url
         self._now = now
 
@@ -100,7 +107,7 @@ class BlockedDomainsPage:
             ),
             was_unblocked=was_unblocked,
             link_count=link_count,
-            has_other_spaces=bool(blocking_domain) and await self._store.has_other_spaces(),
+            has_other_spaces=bool(blocking_domain) and await self._analytics.has_other_spaces(),
             disabled_count=await self._count_links(principal, disabled) if link_count != 0 else 0,
             max_count=_MAX_COUNTED_LINKS,
             typed=typed if blocking_domain or was_unblocked or not domain else domain,

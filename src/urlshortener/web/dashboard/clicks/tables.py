@@ -11,6 +11,7 @@ from urlshortener.analytics.link_groups import MAX_LINKS
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
+from urlshortener.links.url_parameters import EXPORTED_UTM_PARAMETERS
 from urlshortener.principal import FIRST_SPACE, Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
@@ -18,7 +19,6 @@ from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.utm_parameters import SourceNames, parameters_of
 
 _LINKS_PER_STEP = 20  # so that redirects do not wait for a large table
-_CAMPAIGN_COLUMNS = "utm_source", "utm_medium", "utm_campaign"
 
 _Columns = Mapping[str, Sequence[int]]
 
@@ -84,9 +84,11 @@ async def table_by_link(links: AsyncIterable[ClickedLink], columns: _Columns) ->
     async for code, link, clicks, by_day, previous in links:
         cells = [link.title or "", link.target, ",".join(link.tags)] if link else ["", "", ""]
         campaign = parameters_of(link.target) if link else {}
-        cells += [campaign.get(name, "") for name in _CAMPAIGN_COLUMNS]
+        cells += [campaign.get(name, "") for name in EXPORTED_UTM_PARAMETERS]
         rows.append(_row([code, *cells], [clicks, previous], by_day, columns))
-    return _table(["code", "title", "url", "tags", *_CAMPAIGN_COLUMNS, "clicks", "previous_clicks", *columns], rows)
+    return _table(
+        ["code", "title", "url", "tags", *EXPORTED_UTM_PARAMETERS, "clicks", "previous_clicks", *columns], rows
+    )
 
 
 async def table_by_source(links: AsyncIterable[ClickedLink], columns: _Columns) -> str:

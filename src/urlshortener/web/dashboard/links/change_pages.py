@@ -270,7 +270,7 @@ class ChangePages:
             if "total" not in form or count > parse_count(form["total"]):  # ask again if more links match by now
                 return await self._confirm(principal, view, form, count)
         count = parse_count(form.get("count", "0"))
-        with _after_earlier_steps(count):
+        with _reporting_earlier_changes(count):
             changed = await self._links.change_many(principal, selection, change, own_hosts, after)
         count += changed.count
         if changed.next is None:
@@ -305,8 +305,8 @@ class ChangePages:
 
 
 @contextmanager
-def _after_earlier_steps(count: int) -> Iterator[None]:
-    """Add to the error of a step that earlier steps have already changed `count` links."""
+def _reporting_earlier_changes(count: int) -> Iterator[None]:
+    """If a step fails, mention in the error that earlier steps have already changed `count` links."""
     try:
         yield
     except InvalidRequest as error:
