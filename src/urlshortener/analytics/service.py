@@ -56,11 +56,14 @@ MAX_RANKED_LINKS = 40
 class PeriodStats:
     """The counts of a link in a period."""
 
-    code: str
     period: Period
     access_count: int  # bots included
     bots: int
     visitors: int  # distinct visitors of each day, summed over all days; accurate to 2 %
+
+    @classmethod
+    def of(cls, period: Period, records: Sequence[tuple[int, DayRecord]]) -> "PeriodStats":
+        return cls(period, *(sum(record.get(key, 0) for _, record in records) for key in (CLICKS, BOTS, VISITORS)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,13 +199,14 @@ class AnalyticsService:
             raise NotFound(Message("No link has this tag."))
         return group
 
+    async def period_stats(self, code: str | LinkGroup, period: Period) -> PeriodStats:
+        """Return the counts of an existing link."""
+        return PeriodStats.of(period, await self._reader.records(code, period))
+
     async def period_stats_of(self, codes: Collection[str], period: Period) -> Mapping[str, PeriodStats]:
         """Return the counts of existing links, by code."""
-        found: dict[str, PeriodStats] = {}
-        for code, records in (await self._reader.records_of(codes, period)).items():
-            totals = (sum(record.get(key, 0) for _, record in records) for key in (CLICKS, BOTS, VISITORS))
-            found[code] = PeriodStats(code, period, *totals)
-        return found
+        found = await self._reader.records_of(codes, period)
+        return {code: PeriodStats.of(period, records) for code, records in found.items()}
 
     async def top_of_period(self, space: str, period: Period, limit: int, offset: int) -> tuple[Sequence[str], int]:
         """Rank the links in a space by their clicks in a period.
@@ -348,7 +352,7 @@ class AnalyticsService:
 
     async def series(
         self,
-        code: str,
+        code: str | LinkGroup,
         interval: Interval,
         start: datetime | None,
         end: datetime | None,
@@ -361,9 +365,11 @@ class AnalyticsService:
 
         By default, the series ends now, and begins 24 hours (or 30 days, if the interval is a day) before its end. If
         `compare` is true, the result also has the clicks in the previous period. Raises InvalidParameter if the counts
-        of the requested time have been deleted, or if there are too many hours or days.
+        of the requested time are no longer kept, or if there are too many hours or days.
         """
         oldest = self.calendar.first_series_time
+        if isinstance(code, LinkGroup):
+            oldest = max(oldest, start_of_day(self.calendar.first_day_in(zone), zone))
         end = self.calendar.now() if end is None else _check_retention(end, "end", oldest)
         if start is None:
             start = max(end - _DEFAULT_PERIOD[interval], oldest)
@@ -371,6 +377,8 @@ class AnalyticsService:
             start = _check_retention(start, "start", oldest)
         buckets = make_buckets(interval, start, end, zone)
         before = buckets_before(buckets, interval, zone) if compare else None
+        if before is not None and before.start < oldest:
+            before = None
         return await self._count(code, buckets, before, with_bots=with_bots)
 
     async def people_series(
@@ -457,9 +465,9 @@ class AnalyticsService:
         clicks = [clicks_by_people(records[day]) for day in days]
         return [*zip(buckets.starts, clicks, strict=False), (last, sum(rest.values()))]
 
-    async def _count(self, code: str, buckets: Buckets, before: Buckets | None, *, with_bots: bool) -> Series:
-        if before is not None and before.start < self.calendar.first_series_time:
-            before = None
+    async def _count(
+        self, code: str | LinkGroup, buckets: Buckets, before: Buckets | None, *, with_bots: bool
+    ) -> Series:
         wanted = quarter_hours_between(buckets.start if before is None else before.start, buckets.end)
         counts = await self._reader.quarter_hours(code, wanted, with_bots=with_bots)
         if before is None:
@@ -482,7 +490,7 @@ def _check_retention(at: datetime, name: str, oldest: datetime) -> datetime:
     if at < oldest:
         raise InvalidParameter(
             Message(
-                "%(name)s must not be before %(oldest)s: older counts are removed.",
+                "%(name)s must not be before %(oldest)s: older counts are not kept by hour or day.",
                 name=name,
                 oldest=oldest.strftime("%Y-%m-%dT%H:%M:%SZ"),
             ),

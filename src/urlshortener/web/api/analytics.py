@@ -2,7 +2,7 @@
 
 import asyncio
 import re
-from collections.abc import Callable, Collection, Coroutine, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from dataclasses import MISSING, fields
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Annotated, Any, get_args, get_type_hints
@@ -15,10 +15,12 @@ from starlette.responses import Response
 from urlshortener.analytics.calendar import Period
 from urlshortener.analytics.day_record import ALL_LINKS, in_space
 from urlshortener.analytics.explanation import CountExplainer
+from urlshortener.analytics.link_groups import MAX_LINKS, LinkGroup
 from urlshortener.analytics.service import AnalyticsService, PeriodStats
 from urlshortener.analytics.time_series import parse_zone
-from urlshortener.errors import InvalidParameter
-from urlshortener.principal import Role
+from urlshortener.errors import InvalidBody, InvalidParameter
+from urlshortener.links.tags import normalise_tag
+from urlshortener.principal import FIRST_SPACE, Role
 from urlshortener.web.api import openapi
 from urlshortener.web.api.analytics_schemas import (
     Breakdown,
@@ -35,6 +37,8 @@ from urlshortener.web.api.problem_schema import problems
 from urlshortener.web.api.route import ApiRoute
 
 PATH = "/api/v1/analytics"
+
+_WITHOUT_TAG = f"List the links with GET /api/v1/urls?tag=…, and then get their counts with GET {PATH}?code=…"
 
 
 def _columns(model: Any) -> list[str]:
@@ -68,12 +72,10 @@ class AnalyticsRoute(ApiRoute):
         return handle_analytics_request
 
 
-async def _all_links(request: Request) -> str:
-    """Return the name under which all links in the principal's space are counted together."""
-    return in_space(ALL_LINKS, request.state.principal.space)
-
-
-_AllLinks = Annotated[str, Depends(_all_links)]
+_Tag = Annotated[
+    str | None,
+    Query(description=f"Only the links that have this tag now. The tag must have at most {MAX_LINKS:,} links."),
+]
 _Codes = Annotated[list[str] | None, Query(max_length=100, description="Only these links, in this order.")]
 _FirstDay = Annotated[date | None, Query(description="First day. Default: 30 days before the end.")]
 _EndDay = Annotated[date | None, Query(description="The day after the last day. Default: tomorrow.")]
@@ -101,13 +103,14 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         dependencies=[Depends(authorize)],
     )
 
-    @router.get("", responses=problems(401, 422, 503))
+    @router.get("", responses=problems(401, 404, 422, 503))
     async def list_analytics(
         request: Request,
         *,
         limit: Annotated[int, Query(ge=1, le=100, description="The maximum number of links.")] = 20,
         offset: Annotated[int, Query(ge=0, le=1_000_000_000, description="How many links to skip.")] = 0,
         code: _Codes = None,
+        tag: _Tag = None,
         start: _FirstDayOrAllTime = None,
         end: _EndDay = None,
     ) -> LinkAnalyticsPage:
@@ -116,9 +119,17 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         With start or end, only clicks in that period are counted. With code, only the links with these codes are
         listed. Codes without a link are ignored. Without code, links that were never followed are omitted.
         `GET /api/v1/urls?state=unclicked` lists the links without clicks by people.
+
+        With tag, all links with this tag are listed, in the order of their clicks by people.
         """
         space = request.state.principal.space
         period = analytics.calendar.period(start, end) if start or end else None
+        if tag is not None:
+            if code:
+                raise InvalidParameter("Use either tag or code.", "tag")
+            group = await _find_group(analytics, request, tag, period)
+            codes = await _rank(analytics, group, period)
+            return LinkAnalyticsPage(await _find_links(analytics, codes[offset : offset + limit], period), len(codes))
         if code:
             links = await _find_links(analytics, await analytics.only_in(space, code), period)
             return LinkAnalyticsPage(links, len(links))
@@ -129,23 +140,34 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         links = await _find_links(analytics, codes, period)
         return LinkAnalyticsPage(sorted(links, key=lambda link: -link.access_count), total)
 
-    @router.get("/summary", responses=problems(401, 422, 503))
-    async def get_summary(all_links: _AllLinks, start: _FirstDay = None, end: _EndDay = None) -> Summary:
-        """Get the total counts of all links in a period."""
-        stats = await _compare(analytics, [all_links], analytics.calendar.period(start, end))
-        return Summary.of(analytics.calendar.now(), *stats[all_links])
+    @router.get("/summary", responses=problems(401, 404, 422, 503))
+    async def get_summary(request: Request, start: _FirstDay = None, end: _EndDay = None, tag: _Tag = None) -> Summary:
+        """Get the total counts of all links, or of the links with a tag, in a period."""
+        calendar = analytics.calendar
+        period = calendar.period(start, end)
+        links, before = await _select(analytics, request, tag, period), calendar.period_before(period)
+        previous = None
+        if before and (tag is None or before.start >= calendar.first_single_day):
+            previous = await analytics.period_stats(links, before)
+        return Summary.of(calendar.now(), await analytics.period_stats(links, period), previous)
 
-    @router.get("/summary/series", responses=problems(401, 422, 503))
-    async def get_summary_series(all_links: _AllLinks, query: Annotated[SeriesQuery, Depends()]) -> Series:
-        """Get the total counts of all links by hour or day."""
-        return await _find_series(analytics, all_links, query)
+    @router.get("/summary/series", responses=problems(401, 404, 422, 503))
+    async def get_summary_series(
+        request: Request, query: Annotated[SeriesQuery, Depends()], tag: _Tag = None
+    ) -> Series:
+        """Get the total counts of all links, or of the links with a tag, by hour or day."""
+        return await _find_series(analytics, await _select(analytics, request, tag), query)
 
-    @router.get("/summary/breakdown", responses=problems(401, 422, 503))
+    @router.get("/summary/breakdown", responses=problems(401, 404, 422, 503))
     async def get_summary_breakdown(
-        all_links: _AllLinks, by: _By, start: _FirstDay = None, end: _EndDay = None
+        request: Request, by: _By, start: _FirstDay = None, end: _EndDay = None, tag: _Tag = None
     ) -> Breakdown:
-        """Get the clicks on all links by source, country, browser, system, device or city. Bots are not included."""
-        return Breakdown.of(by, await analytics.breakdown(all_links, analytics.calendar.period(start, end)))
+        """Get the clicks on all links, or on those with a tag, by source, country, browser, system, device or city.
+
+        Bots are not included.
+        """
+        period = analytics.calendar.period(start, end)
+        return Breakdown.of(by, await analytics.breakdown(await _select(analytics, request, tag, period), period))
 
     @router.get("/{code}", responses=problems(401, 404, 422, 503))
     async def get_analytics(code: str, start: _FirstDayOrAllTime = None, end: _EndDay = None) -> LinkAnalytics:
@@ -189,6 +211,41 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
     return router
 
 
+async def _select(
+    analytics: AnalyticsService, request: Request, tag: str | None, period: Period | None = None
+) -> str | LinkGroup:
+    """Return the links with a tag. Without a tag, return the name under which all links of the space are counted."""
+    if tag is None:
+        return in_space(ALL_LINKS, request.state.principal.space)
+    return await _find_group(analytics, request, tag, period)
+
+
+async def _find_group(analytics: AnalyticsService, request: Request, tag: str, period: Period | None) -> LinkGroup:
+    """Return all links with a tag. Raises NotFound, or InvalidParameter if their clicks cannot be added up."""
+    if request.state.principal.space != FIRST_SPACE:
+        raise InvalidParameter(f"tag only works in the first space. {_WITHOUT_TAG}", "tag")
+    if period and period.start < (first := analytics.calendar.first_single_day):
+        raise InvalidParameter(f"With tag, start must not be before {first}. {_WITHOUT_TAG}", "start")
+    try:
+        group = await analytics.find_group(normalise_tag(tag))
+    except InvalidBody as error:
+        raise InvalidParameter(error.message, "tag") from None
+    if group.is_capped:
+        raise InvalidParameter(f"More than {MAX_LINKS:,} links have this tag. {_WITHOUT_TAG}", "tag")
+    return group
+
+
+async def _rank(analytics: AnalyticsService, group: LinkGroup, period: Period | None) -> Sequence[str]:
+    """Return all codes of a group, most clicks by people first. Codes with equal clicks are sorted."""
+    if period is None:
+        clicks: Mapping[str, int] = {
+            code: link.access_count - link.bots for code, link in (await analytics.get_many(group.codes)).items()
+        }
+    else:
+        clicks = await analytics.top_links_of(group, period, MAX_LINKS)
+    return sorted(group.codes, key=lambda code: (-clicks.get(code, 0), code))
+
+
 def _days(start: datetime | None, end: datetime | None, zone: tzinfo) -> tuple[date | None, date | None]:
     """Return the first day of a series, and the day after its last day."""
     first = None if start is None else start.astimezone(zone).date()
@@ -215,7 +272,7 @@ async def _find_links(analytics: AnalyticsService, codes: Sequence[str], period:
     return [LinkAnalytics.of_period(link, *stats[link.code]) for link in links]
 
 
-async def _find_series(analytics: AnalyticsService, code: str, query: SeriesQuery) -> Series:
+async def _find_series(analytics: AnalyticsService, code: str | LinkGroup, query: SeriesQuery) -> Series:
     requested_zone = parse_zone(query.timezone)
     zone = analytics.calendar.zone if query.values else requested_zone  # values are only stored by day
     start = None if query.start is None else _parse_time(query.start, "start", zone)

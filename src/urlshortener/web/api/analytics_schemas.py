@@ -133,7 +133,7 @@ class LinkAnalyticsPage:
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """The total counts of all links in a period."""
+    """The total counts of all links, or of the links with a tag, in a period."""
 
     as_of: datetime
     start: date
