@@ -21,6 +21,7 @@ from urlshortener.errors import (
     LinkExists,
     NotFound,
     RepeatedCode,
+    StoreUnavailable,
 )
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
@@ -48,7 +49,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 
 _MAX_COMPARED = 100  # how many links with the same target are considered for reuse, newest first
-_MAX_RETRIES = 2  # for a link that somebody else changes at the same time
+_MAX_ATTEMPTS = 3  # for a link that somebody else changes at the same time
 _STEP_SECONDS = 0.002  # a usual link is validated in microseconds, but one with a huge host name takes 10 ms
 _LAST_CHARACTER = "\x7f"  # sorted after every character of an idempotency key
 
@@ -208,11 +209,12 @@ class LinkService:
         principal.require(Role.EDITOR)
         if change == NO_CHANGE:
             raise InvalidBody(Message("The body must contain at least one field."))
-        if version is None:  # `_update` may still detect a concurrent change
-            for _ in range(_MAX_RETRIES):
-                with suppress(LinkChanged):
-                    return await self._update(principal, code, change, own_hosts, None)
-        return await self._update(principal, code, change, own_hosts, version)
+        if version is not None:
+            return await self._update(principal, code, change, own_hosts, version)
+        for _ in range(_MAX_ATTEMPTS):
+            with suppress(LinkChanged):  # `_update` may still detect a concurrent change
+                return await self._update(principal, code, change, own_hosts, None)
+        raise StoreUnavailable(Message("Somebody else is changing this link. Try again in a moment."))
 
     async def _update(
         self, principal: Principal, code: str, change: Change, own_hosts: OwnHosts, version: int | None
@@ -221,12 +223,12 @@ class LinkService:
         now = self._now()
         may_add_redirects = change.enabled is True or change.values.keys() & {*URL_FIELDS, *DATE_FIELDS}
         current = await self._find_including_deleted(principal, code) if may_add_redirects else None
-        blocked = self._blocked_domains.blocked_urls(current) if current and not current.is_deleted else {}
+        blocked = self._blocked_domains.blocked_urls(current) if current else {}
         # Some clients send all fields. They must still be able to edit or disable a link to a blocked domain.
         values = {name: value for name, value in change.values.items() if (name, value) not in blocked.items()}
         change = self._validator.check_change(Change(**values), own_hosts, now)
         _check_new_order(current, change)
-        if current and blocked:
+        if current and blocked and change.enabled is not False:
             self._blocked_domains.enforce(current, dataclasses.replace(current, **change.values), now)
             version = current.version if version is None else version
         link = None
@@ -297,7 +299,8 @@ class LinkService:
         change = self._validator.check_change(change, own_hosts, now)
         current = await self._find_including_deleted(principal, code)
         _check_new_order(current, change)
-        if current and self.would_reach_blocked_domain(current, change):
+        # Check the link as if it were deleted, because it may be by the time it is written.
+        if current and self.would_reach_blocked_domain(dataclasses.replace(current, deleted_at=now), change):
             change = dataclasses.replace(change, enabled=False)
         if is_link_key(code):
             link = await self._writer.restore(
@@ -362,7 +365,7 @@ class LinkService:
             raise _not_found()
         return link
 
-    async def find_in_any_case(self, principal: Principal, code: str) -> Link | None:
+    async def find_ignoring_case(self, principal: Principal, code: str) -> Link | None:
         """Return the link to which a short URL with this code refers. It may be deleted, but not purged."""
         principal.require(Role.VIEWER)
         link = (await self._repository.find_many([code])).get(code) if is_link_key(code) else None

@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from typing import Any
 from urllib.parse import urlencode
@@ -149,6 +150,50 @@ async def test_concurrent_changes_cannot_reactivate_a_link_together(shortener: h
     responses = await asyncio.gather(*(shortener.patch(f"{URLS}/expired", json=each) for each in changes))
     assert sorted(response.status_code for response in responses) == [200, 422]
     assert (await shortener.head("/expired")).status_code == 410
+
+
+def interleave(
+    monkeypatch: pytest.MonkeyPatch, links: Links, method: str, request: Callable[[], Awaitable[httpx.Response]]
+) -> None:
+    """Send another request whenever a change has been checked, but not yet written."""
+    write = getattr(links.service._writer, method)
+
+    async def write_late(*arguments: Any, **options: Any) -> Any:
+        assert (await request()).is_success
+        return await write(*arguments, **options)
+
+    monkeypatch.setattr(links.service._writer, method, write_late)
+
+
+@pytest.mark.usefixtures("stopped")
+async def test_a_link_cannot_be_enabled_while_it_is_being_restored(
+    shortener: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    interleave(monkeypatch, links, "change", lambda: shortener.post(f"{URLS}/deleted/restore"))
+    assert (await shortener.patch(f"{URLS}/deleted", json={"enabled": True})).status_code == 422
+    assert (await shortener.head("/deleted")).status_code == 410
+
+
+@pytest.mark.usefixtures("stopped")
+async def test_a_restore_that_began_before_the_deletion_does_not_reactivate_a_link(
+    shortener: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert (await shortener.post(f"{URLS}/active/restore")).json()["enabled"] is True  # it is not deleted
+    interleave(monkeypatch, links, "restore", lambda: shortener.delete(f"{URLS}/active"))
+    assert (await shortener.post(f"{URLS}/active/restore")).json()["enabled"] is False
+    assert (await shortener.head("/active")).status_code == 410
+
+
+@pytest.mark.usefixtures("stopped")
+async def test_constant_changes_cannot_prevent_a_link_from_being_disabled(
+    shortener: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    bulk_change = {"codes": ["active"], "change": {"add_tags": ["spam"]}}
+    interleave(monkeypatch, links, "change", lambda: shortener.post(f"{URLS}/changes", json=bulk_change))
+    busy = await shortener.patch(f"{URLS}/active", json={"expires_at": LATER})
+    assert (busy.status_code, busy.headers["Retry-After"]) == (503, "1")
+    disabled = await shortener.patch(f"{URLS}/active", json={"url": "https://shop.evil.example/", "enabled": False})
+    assert disabled.json()["enabled"] is False
 
 
 @pytest.mark.parametrize(

@@ -76,7 +76,7 @@ class BlockedDomainsPage:
     async def _target_of_short_link(self, request: Request, principal: Principal, text: str) -> str:
         """Return where a short URL leads, or an empty string if the text is not the URL of a link."""
         code = code_or_text(text, self._public_url.of(request.scope))
-        link = await self._links.find_in_any_case(principal, code) if code != text else None
+        link = await self._links.find_ignoring_case(principal, code) if code != text else None
         if link is None:
             return ""
         has_expired = link.expires_at is not None and link.expires_at <= self._now()
