@@ -4,6 +4,7 @@ import csv
 
 import httpx
 
+from tests.web.api import created
 from tests.web.conftest import Clock, Links
 from tests.web.dashboard.pages import follow
 from tests.web.dashboard.undo import EVIL, GOOD, INTRUDER, NO_HOSTS, create
@@ -37,3 +38,16 @@ async def test_the_file_has_the_filter_of_the_page(browser: httpx.AsyncClient, l
     for query, code in (("name=ci", "dog"), ("link=cat", "cat")):
         url = follow(await browser.get(f"/ui/activity?{query}"), "Download CSV")
         assert [row[3] for row in rows_of(await browser.get(url))[1:]] == [code]
+
+
+async def test_a_new_link_is_listed_with_its_original_target_after_expiry(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    for code in ("kept", "replaced"):
+        await created(shortener, code=code, url=GOOD, expired_url=EVIL)
+    for url in (GOOD, None):
+        await shortener.patch("/api/v1/urls/replaced", json={"expired_url": url})
+    rows = [row[3:] for row in rows_of(await browser.get("/ui/activity.csv")) if row[2] == "link_created"]
+    assert sorted(rows) == [
+        [code, field, "", url] for code in ("kept", "replaced") for field, url in (("expired_url", EVIL), ("url", GOOD))
+    ]
