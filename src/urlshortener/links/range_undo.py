@@ -96,7 +96,7 @@ class RangeUndo:
         )
 
     async def _try_undo(self, link: Link, history: LinkHistory) -> _Result:
-        """Give the field its value from before the range."""
+        """Restore the value that the field had before the range."""
         if history.next is not None and history.changes[-1].changed_at >= self.change_range.since:
             return _Result.SKIPPED  # too many changes to know that value
         field, in_range = self.change_range.field, list(filter(self.change_range.includes, history.changes))
@@ -109,11 +109,12 @@ class RangeUndo:
             return _Result.SKIPPED
         try:
             return _Result.UNDONE if await self._write(change, link, history) else _Result.SKIPPED
-        except InvalidRequest:  # for example, the link has just been changed
-            return _Result.SKIPPED
+        except InvalidRequest:  # for example, a second click on "Undo" has just changed the link
+            current = (await self.links.get_many(self.admin, [link.code])).get(link.code)
+            return _Result.ALREADY_UNDONE if current and _has_old_value(change, current, history) else _Result.SKIPPED
 
     async def _write(self, change: LinkChange, link: Link, history: LinkHistory) -> bool:
-        """Return False if the link must be skipped."""
+        """Write the old value. Return False if the link must be skipped instead."""
         if self.change_range.field != "deleted_at":
             undo = plan_reversal(change, link, history, self.now).change
             if undo == NO_CHANGE or self._may_reactivate_hijack(link, replace(link, **undo.values), history):

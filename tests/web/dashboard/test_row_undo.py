@@ -1,5 +1,6 @@
 """A combined row of the page "Activity" can be undone without the later actions of its author."""
 
+import asyncio
 import html
 import re
 from collections.abc import Mapping
@@ -205,3 +206,15 @@ async def test_an_invalid_form_is_rejected(browser: httpx.AsyncClient, fields: M
     valid = {"author": "admin", "field": "enabled", "since": END.isoformat(), "until": END.isoformat()}
     assert (await browser.post(PATH, data=valid)).status_code == 303
     assert "The form is not complete." in text_of(await browser.post(PATH, data={**valid, **fields}))
+
+
+@pytest.mark.parametrize("change", [DISABLE, DELETE, BulkChange(expires_at=END), BulkChange(add_tags=("b",))])
+async def test_sending_the_form_twice_at_once_skips_no_links(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, change: BulkChange
+) -> None:
+    await create(links, clock, *CODES)
+    before = await live_links(links, *CODES)
+    form = await change_all(browser, links, clock, change)
+    pages = await asyncio.gather(send(browser, form), send(browser, form))
+    assert [page.url.params["skipped"] for page in pages] == ["0", "0"]
+    assert await live_links(links, *CODES) == before

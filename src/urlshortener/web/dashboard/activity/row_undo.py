@@ -30,7 +30,7 @@ _MAX_LISTED_LINKS = 10
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """The numbers of links so far. They are kept in the form, and finally in the URL."""
+    """How many links were undone and skipped so far. The numbers are kept in the form, and finally in the URL."""
 
     undone: int
     skipped: int
