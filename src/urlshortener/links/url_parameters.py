@@ -1,8 +1,12 @@
-"""Reads and replaces query parameters of a URL. They are not decoded, so everything else in the URL stays the same."""
+"""Reads and replaces query parameters of a URL. Replacing does not decode them, so the rest of the URL is unchanged."""
 
+import re
 from collections.abc import Collection, Mapping, Sequence
+from urllib.parse import parse_qsl, quote
 
 EXPORTED_UTM_PARAMETERS = "utm_source", "utm_medium", "utm_campaign"
+
+_CONTROL_CHARACTER = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 
 def split_at_query(url: str) -> tuple[str, str, str]:
@@ -10,6 +14,19 @@ def split_at_query(url: str) -> tuple[str, str, str]:
     url, has_fragment, fragment = url.partition("#")
     address, _, query = url.partition("?")
     return address, query, has_fragment + fragment
+
+
+def exported_utm_values(url: str) -> Mapping[str, str]:
+    """Return the decoded value of each of EXPORTED_UTM_PARAMETERS, or an empty string if the URL lacks it.
+
+    Control characters stay percent-encoded, because they could break a CSV reader or affect a terminal.
+    """
+    query = dict(parse_qsl(split_at_query(url)[1])) if "utm_" in url else {}
+    return {name: _escape_controls(query[name]) if name in query else "" for name in EXPORTED_UTM_PARAMETERS}
+
+
+def _escape_controls(text: str) -> str:
+    return _CONTROL_CHARACTER.sub(lambda found: quote(found[0]), text)
 
 
 def raw_utm_parameters(url: str) -> Mapping[str, Sequence[str]]:

@@ -8,13 +8,12 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
 from typing import Any
-from urllib.parse import parse_qsl
 
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.field_synonyms import find, nearest, plain_name
 from urlshortener.links.link import ClickTotal, Link
 from urlshortener.links.tags import split_tags
-from urlshortener.links.url_parameters import EXPORTED_UTM_PARAMETERS, split_at_query
+from urlshortener.links.url_parameters import EXPORTED_UTM_PARAMETERS, exported_utm_values
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import TableRow, read_table
@@ -226,9 +225,9 @@ def link_cells(link: Link, origin: str, clicks: ClickTotal | None) -> Sequence[s
 
     Unless the link is disabled or has expired, `read_links` converts the cells back to the same values.
     """
-    query = dict(parse_qsl(split_at_query(link.target)[1])) if "utm_" in link.target else {}
+    campaign = exported_utm_values(link.target)
     special = {
-        **{column: query.get(name) for column, name in _UTM_COLUMNS.items()},
+        **{column: campaign[name] for column, name in _UTM_COLUMNS.items()},
         "url": link.target,
         "short_url": f"{origin}/{link.code}",
         "clicks": 0 if clicks is None else clicks.clicks,

@@ -153,3 +153,13 @@ async def test_the_export_of_links_has_their_channels_and_an_import_ignores_them
     edited = exported.replace("e%20mail", "radio").replace("cat,", "dog,")
     page = await check(browser, edited)
     assert "utm_source=radio" in page.text and "e mail" not in page.text and "_in_url" not in page.text
+
+
+@pytest.mark.parametrize("path", ["/ui/clicks?csv=links", "/ui/clicks?csv=utm_source", "/api/v1/urls.csv"])
+async def test_control_characters_in_a_source_stay_encoded_in_exports(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
+) -> None:
+    await shorten(browser, "https://example.com/?utm_source=%C3%BC%00%1B%C2%9B", code="cat")
+    await stats.record([access_event("cat", 1, clock.at)])
+    file = await (browser if path.startswith("/ui") else shortener).get(path)
+    assert "ü%00%1B%C2%9B," in file.text

@@ -11,7 +11,12 @@ from urlshortener.errors import Unavailable
 from urlshortener.links.link import Link
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.url_parameters import raw_utm_parameters, replace_parameters, split_at_query
+from urlshortener.links.url_parameters import (
+    exported_utm_values,
+    raw_utm_parameters,
+    replace_parameters,
+    split_at_query,
+)
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 
@@ -80,7 +85,7 @@ class SourceNames:
 
     def of(self, link: Link) -> str:
         """Return the `utm_source` of a link's target, or an empty string."""
-        source = parameters_of(link.target).get("utm_source", "").strip()
+        source = exported_utm_values(link.target)["utm_source"].strip()
         return self._names.setdefault(source.casefold(), source)
 
 

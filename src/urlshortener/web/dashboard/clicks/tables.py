@@ -11,12 +11,12 @@ from urlshortener.analytics.link_groups import MAX_LINKS
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
-from urlshortener.links.url_parameters import EXPORTED_UTM_PARAMETERS
+from urlshortener.links.url_parameters import EXPORTED_UTM_PARAMETERS, exported_utm_values
 from urlshortener.principal import FIRST_SPACE, Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
 from urlshortener.web.dashboard.link_counts import find_links
-from urlshortener.web.dashboard.utm_parameters import SourceNames, parameters_of
+from urlshortener.web.dashboard.utm_parameters import SourceNames
 
 _LINKS_PER_STEP = 20  # so that redirects do not wait for a large table
 
@@ -83,8 +83,7 @@ async def table_by_link(links: AsyncIterable[ClickedLink], columns: _Columns) ->
     rows = []
     async for code, link, clicks, by_day, previous in links:
         cells = [link.title or "", link.target, ",".join(link.tags)] if link else ["", "", ""]
-        campaign = parameters_of(link.target) if link else {}
-        cells += [campaign.get(name, "") for name in EXPORTED_UTM_PARAMETERS]
+        cells += exported_utm_values(link.target if link else "").values()
         rows.append(_row([code, *cells], [clicks, previous], by_day, columns))
     return _table(
         ["code", "title", "url", "tags", *EXPORTED_UTM_PARAMETERS, "clicks", "previous_clicks", *columns], rows
