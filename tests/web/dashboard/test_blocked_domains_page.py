@@ -300,6 +300,7 @@ async def test_the_parent_of_a_blocked_subdomain_is_suggested_but_not_blocked(br
         ("shop.evil.example/cart?next=https://good.example/", "shop.evil.example"),
         ("bücher.example", "xn--bcher-kva.example"),
         ("203.0.113.9", "203.0.113.9"),
+        ("http://203.0.113.9/12345", "203.0.113.9"),
     ],
 )
 async def test_a_domain_can_be_entered_as_a_url(browser: httpx.AsyncClient, typed: str, domain: str) -> None:
@@ -317,6 +318,7 @@ async def test_a_domain_can_be_entered_as_a_url(browser: httpx.AsyncClient, type
         ("http://203.0.113.0/255.255.255.0", "Enter one complete IP address."),
         ("https://203.0.113", "Enter one complete IP address."),
         ("http://s.example/cat", "Enter the target of the link instead."),
+        ("/report.pdf", "No link has this code."),
     ],
 )
 async def test_invalid_input_is_kept_in_the_form(browser: httpx.AsyncClient, typed: str, error: str) -> None:
@@ -361,3 +363,8 @@ async def test_unblocking_a_domain_names_subdomains_that_stay_blocked(browser: h
         await submit(browser, domain=domain)
     text = text_of(await submit(browser, unblock="evil.example"))
     assert "Its subdomain login.evil.example is blocked." in text and text.count("Its subdomain") == 1
+
+
+async def test_the_target_of_a_short_link_is_named_if_it_cannot_be_blocked(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "http://[2001:db8::1]/", code="six")
+    assert "leads to http://[2001:db8::1]/, which cannot be blocked" in text_of(await submit(browser, domain="/six"))

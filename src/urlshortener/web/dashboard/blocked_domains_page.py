@@ -11,7 +11,7 @@ from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.blocklist.store import BlockedDomainStore
-from urlshortener.errors import InvalidRequest, InvalidUrl, Unavailable
+from urlshortener.errors import InvalidRequest, InvalidUrl, NotFound, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import DISABLED, LinkFilter
@@ -28,7 +28,9 @@ from urlshortener.web.public_url import PublicUrl
 
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
-_ADDRESS_OR_RANGE = re.compile(r"https?://(?P<address>[0-9.]*[0-9])\.?(?P<mask>/[0-9.]+)?/?", re.IGNORECASE)
+_ADDRESS_OR_RANGE = re.compile(
+    r"https?://(?P<address>[0-9.]*[0-9])\.?(?P<mask>/(\d\d?|(\d+\.){3}\d+))?/?", re.IGNORECASE
+)
 
 
 class BlockedDomainsPage:
@@ -65,7 +67,7 @@ class BlockedDomainsPage:
         typed = form.get("domain", "")
         try:
             if target := await self._target_of_short_link(request, principal, typed):
-                domain = _domain_in(target)  # not blocked yet, because the admin has not seen it
+                domain = _domain_of_target(target)  # not blocked yet, because the admin has not seen it
             else:
                 domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
                 await self._store.block(principal, domain)
@@ -74,9 +76,14 @@ class BlockedDomainsPage:
         return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
 
     async def _target_of_short_link(self, request: Request, principal: Principal, text: str) -> str:
-        """Return where a short URL leads, or an empty string if the text is not the URL of a link."""
+        """Return where a short URL leads, or an empty string if the text is not the URL of a link.
+
+        Raises NotFound for an unknown code in the form `/code`, which may look like a domain.
+        """
         code = code_or_text(text, self._public_url.of(request.scope))
         link = await self._links.find_ignoring_case(principal, code) if code != text else None
+        if link is None and text == f"/{code}":
+            raise NotFound(Message("No link has this code."))
         if link is None:
             return ""
         has_expired = link.expires_at is not None and link.expires_at <= self._now()
@@ -140,6 +147,17 @@ def _domain_to_block(text: str, own_hosts: OwnHosts) -> str:
             Message("This is the address of this service. Enter the target of the link instead.")
         ) from None
     return domain
+
+
+def _domain_of_target(target: str) -> str:
+    """Raises InvalidUrl if the target has no domain, such as an IPv6 address or a phone number."""
+    try:
+        return normalise_domain(domain_of(target))
+    except InvalidUrl:
+        detail = Message(
+            "This link leads to %(url)s, which cannot be blocked. Disable the link instead.", url=target[:100]
+        )
+        raise InvalidUrl(detail) from None
 
 
 def _domain_in(text: str) -> str:
