@@ -368,3 +368,17 @@ async def test_unblocking_a_domain_names_subdomains_that_stay_blocked(browser: h
 async def test_the_target_of_a_short_link_is_named_if_it_cannot_be_blocked(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "http://[2001:db8::1]/", code="six")
     assert "leads to http://[2001:db8::1]/, which cannot be blocked" in text_of(await submit(browser, domain="/six"))
+
+
+async def test_the_note_about_disabled_links_is_shown_for_every_way_to_restore(browser: httpx.AsyncClient) -> None:
+    note, codes = "Links to blocked domains are restored as disabled.", [f"bad{number}" for number in range(5)]
+    for code in [*codes, "good"]:
+        await shorten(browser, GOOD if code == "good" else EVIL, code=code)
+    await change(browser, action="delete", code=[*codes, "good"])
+    await submit(browser, domain="evil.example")
+    assert note in text_of(await change(browser, "/ui/change?state=deleted", action="restore", all="yes"))
+    restored = await browser.get((await change(browser, action="restore", code=codes[1:])).headers["Location"])
+    assert f"Restored 4 links. {note}" in text_of(restored)
+    for code, has_note in (("bad0", True), ("good", False)):
+        page = await browser.post("/ui/activity", data={"restore": code, "version": "2"}, follow_redirects=True)
+        assert f"Restored /{code}." in text_of(page) and (note in text_of(page)) == has_note

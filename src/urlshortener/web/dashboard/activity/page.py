@@ -31,7 +31,7 @@ from urlshortener.web.dashboard.activity.row_undo import UNDO_ROW, read_result
 from urlshortener.web.dashboard.activity.rows import AccountEntry, ActivityRows, Entry, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
 from urlshortener.web.dashboard.forms import read_form
-from urlshortener.web.dashboard.links.change_pages import message_of
+from urlshortener.web.dashboard.links.change_pages import message_of, with_restore_note
 from urlshortener.web.dashboard.links.list_view import code_or_text
 from urlshortener.web.dashboard.render import may_be_forged, page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
@@ -99,7 +99,7 @@ class ActivityPage:
             "activity.html",
             view=view,
             name=name,
-            message=is_link_key(result.get("code", "")) and message_of(result.get("done", ""), "1", [result["code"]]),
+            message=await self._message(principal, result.get("done", ""), result.get("code", "")),
             has_failed=result.get("done") in ("undo_incomplete", "undo_failed"),
             row_undo=await read_result(self._links, principal, result),
             row_undo_path=UNDO_ROW,
@@ -116,6 +116,13 @@ class ActivityPage:
             describe_account_change=describe_account_change,
             zone=reader_zone(request),
         )
+
+    async def _message(self, principal: Principal, action: str, code: str) -> str:
+        """Return the message that confirms the preceding change of a link, or an empty string."""
+        message = message_of(action, "1", [code]) if is_link_key(code) else ""
+        if message and action == "restore":
+            return with_restore_note(message, self._links, (await self._links.get_many(principal, [code])).values())
+        return message
 
     async def download(self, request: Request, principal: Principal) -> Response:
         """Send all activity as a CSV file, or that of the exact `name` or the `link` in the query."""

@@ -1,7 +1,7 @@
 """The pages on which people change or delete many links, and restore or erase deleted ones."""
 
 import dataclasses
-from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
@@ -15,6 +15,7 @@ from starlette.responses import Response
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, DISABLED, LinkFilter
 from urlshortener.links.service import LinkService
@@ -108,6 +109,13 @@ def message_of(action: str, count: str, codes: Collection[str], tag: str = "") -
     names = ", ".join(f"/{code}" for code in sorted(codes) if len(codes) == int(count))
     message = _ADDED_TAG if tag and action == "add_tag" else _RESULTS[action]
     return translate(message, links=names or count_links(int(count)), tag=tag)
+
+
+def with_restore_note(message: str, service: LinkService, restored: Iterable[Link]) -> str:
+    """Add to the message of a restore why some of the links are disabled, if there are any."""
+    if message and any(map(service.blocked_domains_of, restored)):
+        return f"{message} {translate(Message('Links to blocked domains are restored as disabled.'))}"
+    return message
 
 
 def tag_message(query: QueryParams) -> str:

@@ -41,7 +41,7 @@ from urlshortener.web.dashboard.link_form import (
     target_of,
     with_typed_tag,
 )
-from urlshortener.web.dashboard.links.change_pages import FailedChange, message_of
+from urlshortener.web.dashboard.links.change_pages import FailedChange, message_of, with_restore_note
 from urlshortener.web.dashboard.links.list_undo import Undo
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, SORTS, STATES, ListView, common_tags
 from urlshortener.web.dashboard.links.list_view import PERIODS as LIST_PERIODS
@@ -65,7 +65,7 @@ from urlshortener.web.dashboard.utm_parameters import (
 )
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
-from urlshortener.web.translation import local_end, translate
+from urlshortener.web.translation import local_end
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _MAX_NAMED_LINKS = 3  # in a message
@@ -315,15 +315,14 @@ class ListPages:
         count = str(len(undoable)) if undoable else query.get("count", "")
         codes = undoable or query.getlist("changed")
         existing: Mapping[str, Link] = {}  # anybody can send a URL with other text in the place of a code
-        if 0 < len(codes) <= _MAX_NAMED_LINKS:
+        if 0 < len(codes) <= (LINKS_ON_A_PAGE if action == "restore" else _MAX_NAMED_LINKS):
             with suppress(Unavailable):
                 existing = await self._links.get_many(principal, list(filter(is_link_key, codes)))
         tag = query.get("added", "")  # anybody can forge this too, so a listed link must have the tag
         is_listed = any(tag in link.tags for link in page.links if not codes or link.code in codes)
-        message = message_of(action, count, existing if len(existing) == len(codes) else (), tag if is_listed else "")
-        if message and action == "restore" and any(map(self._links.blocked_domains_of, existing.values())):
-            return f"{message} {translate(Message('Links to blocked domains are restored as disabled.'))}"
-        return message
+        named = existing if len(existing) == len(codes) <= _MAX_NAMED_LINKS else ()
+        message = message_of(action, count, named, tag if is_listed else "")
+        return with_restore_note(message, self._links, existing.values()) if action == "restore" else message
 
     async def _count(self, principal: Principal, view: ListView, page: LinkPage) -> int | None:
         """How many links match the filters. None without filters, and while the links cannot be counted."""
