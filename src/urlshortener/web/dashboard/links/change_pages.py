@@ -35,6 +35,7 @@ from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
+_MAX_EXAMPLES = 5  # the links that a confirmation names
 _TAG_ACTIONS = {"rename_tag", "delete_tag"}
 _EXPIRY_ACTIONS = {"set_end", "set_expired_url", "set_expiry"}  # the date, the target after expiry, or both
 _FIELDS_OF_A_STEP = (
@@ -303,8 +304,9 @@ class ChangePages:
         already_disabled = 0
         if form["action"] == "disable" and not view.state:
             already_disabled = await self._links.count(principal, dataclasses.replace(view.selection, state=DISABLED))
+        examples = await self._links.list(principal, _MAX_EXAMPLES, None, _without_new_links(view, form))
         values = {"back_url": back_url, "merges_tags": merges_tags, "already_disabled": already_disabled}
-        response = await _step("confirm_change.html", view, form, total, {}, **values)
+        response = await _step("confirm_change.html", view, form, total, {}, examples=examples.links, **values)
         response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
         return response
 
