@@ -160,6 +160,10 @@ class Gone(InvalidRequest):
     code = "GONE"
 
 
+class GoneAndBlocked(Gone):
+    """The link no longer redirects, and led to a blocked domain. Only the page for visitors differs from Gone."""
+
+
 class Unavailable(UrlShortenerError):
     """The request cannot be answered at the moment, usually because a database is down. A later retry may succeed."""
 

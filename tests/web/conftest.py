@@ -211,6 +211,7 @@ def make_shortener(
         now=clock,
         public_url=PublicUrl(TrustedProxies(PROXIES), public_url),
         trusted_proxies=PROXIES,
+        blocked_domains=links.blocked_domains,
         **{"auth": ApiKeyAuth(API_KEY), **settings},
     )
 

@@ -216,6 +216,7 @@ def _add_shortener(
         analytics_routes=_analytics_routes(services),
         pages=pages,
         limits=limits,
+        blocked_domains=stores.blocked_domains.current,
     )
     # The fast path and the access log share a sampler, so that each request is sampled only once.
     sampler = Sampler(settings.access_log)

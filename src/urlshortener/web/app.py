@@ -18,6 +18,7 @@ from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.events.spool.spool import Spool
 from urlshortener.events.visitor import Visitors
+from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.resolver import LinkResolver
 from urlshortener.links.service import LinkService
 from urlshortener.server.readiness import Readiness
@@ -81,6 +82,7 @@ def shortener_app(
     analytics_routes: APIRouter | None = None,
     pages: Sequence[Route] = (),
     limits: RequestLimits | None = None,
+    blocked_domains: BlockedDomains | None = None,
 ) -> ASGIApp:
     """Return an application with redirects and the links API. The analytics API and the dashboard are optional.
 
@@ -94,6 +96,7 @@ def shortener_app(
         visitors,
         proxies,
         limits,
+        blocked_domains=blocked_domains or BlockedDomains(),
         referrer_policy=referrer_policy,
         request_id_header=request_id_header,
         now=now,

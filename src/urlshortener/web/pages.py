@@ -24,11 +24,20 @@ _HEADERS = {
     "Referrer-Policy": "no-referrer",
 }
 
+BLOCKED = "BLOCKED"
+"""Used instead of an error code for the page that warns about a link to a blocked domain."""
+
 # The title and text of each error page, by error code or HTTP status. The error code takes precedence.
 _PROBLEMS: dict[int | str, tuple[str, str]] = {
     "NOT_STARTED": (
         Message("This link does not work yet"),
         Message("It will become active later. Try again then, or ask the person who shared it."),
+    ),
+    BLOCKED: (
+        Message("Link blocked"),
+        Message(
+            "This link led to a site that has been blocked. Be careful with the message or page that contained it."
+        ),
     ),
     403: (Message("Not allowed"), Message("Your role does not allow this. Ask an admin for help.")),
     404: (

@@ -382,3 +382,16 @@ async def test_the_note_about_disabled_links_is_shown_for_every_way_to_restore(b
     for code, has_note in (("bad0", True), ("good", False)):
         page = await browser.post("/ui/activity", data={"restore": code, "version": "2"}, follow_redirects=True)
         assert f"Restored /{code}." in text_of(page) and (note in text_of(page)) == has_note
+
+
+@pytest.mark.usefixtures("stopped")
+@pytest.mark.parametrize("path", ["/disabled", "/deleted", "/expired", "/fallback", "/disabled+"])
+async def test_visitors_are_warned_about_a_link_that_led_to_a_blocked_domain(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, path: str
+) -> None:
+    page, document = await shortener.get(path, headers={"Accept": "text/html"}), await shortener.get(path)
+    assert page.status_code == 410 and "Link blocked" in page.text
+    assert "evil.example" not in page.text and "a new one" not in page.text
+    await submit(browser, unblock="evil.example")
+    assert "Link no longer available" in (await shortener.get(path, headers={"Accept": "text/html"})).text
+    assert (await shortener.get(path)).json() == document.json()

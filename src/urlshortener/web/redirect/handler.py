@@ -6,15 +6,25 @@ from datetime import datetime
 
 from starlette.types import Receive, Scope, Send
 
-from urlshortener.errors import ChannelUnavailable, Gone, NotFound, NotStarted, StoreUnavailable, TooManyRequests
+from urlshortener.errors import (
+    ChannelUnavailable,
+    Gone,
+    GoneAndBlocked,
+    NotFound,
+    NotStarted,
+    StoreUnavailable,
+    TooManyRequests,
+)
 from urlshortener.events.event import MAX_REFERER_LENGTH, MAX_USER_AGENT_LENGTH, VIA_QR_CODE
 from urlshortener.events.spool.spool import Spool
 from urlshortener.events.visitor import Visitors
 from urlshortener.link_key import fold_case
+from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.codes import codes_in_path, split_path
 from urlshortener.links.forwarding import append_path, append_query, escape_query, merge_query, without_qr_parameter
 from urlshortener.links.link import Destination, RedirectOptions
 from urlshortener.links.resolver import LinkResolver
+from urlshortener.links.target_url import domain_of
 from urlshortener.telemetry import FOUND_IN, REDIRECTS, SPECULATIVE_REQUESTS, current_span, spool_span
 from urlshortener.web.limits import RequestLimits
 from urlshortener.web.middleware.metrics import SPECULATIVE
@@ -59,6 +69,7 @@ class RedirectHandler:
         proxies: TrustedProxies,
         limits: RequestLimits,
         *,
+        blocked_domains: BlockedDomains,
         referrer_policy: str,
         request_id_header: str,
         now: Callable[[], datetime],
@@ -68,6 +79,7 @@ class RedirectHandler:
         self._visitors = visitors
         self._proxies = proxies
         self._limits = limits
+        self._blocked_domains = blocked_domains
         self._referrer_policy = referrer_policy
         self._request_id_header = request_id_header.lower().encode("ascii")
         self._now = now
@@ -98,7 +110,7 @@ class RedirectHandler:
         link = await self._find_link(scope, codes_in_path(scope["path"]) or (code,))
         if fold_case(code) != fold_case(link.code) or not _forwards_path(link):
             path = b""
-        location = _location(link, escape_query(query), path, at)
+        location = _location(link, escape_query(query), path, at, self._blocked_domains)
         if scope["method"] == "GET":
             try:
                 await self._record_access(scope, link.code, at, VIA_QR_CODE if is_scan else None)
@@ -116,7 +128,7 @@ class RedirectHandler:
         if not codes:
             raise unknown_link()
         link = await self._find_link(scope, codes)
-        return link, _location(link, b"", b"", self._now()).decode("ascii")
+        return link, _location(link, b"", b"", self._now(), self._blocked_domains).decode("ascii")
 
     async def _find_link(self, scope: Scope, codes: Sequence[str]) -> Destination:
         try:
@@ -182,7 +194,7 @@ def _forwards_path(link: Destination) -> bool:
     return link.options is not None and link.options.forwards_path
 
 
-def _location(link: Destination, query: bytes, path: bytes, at: datetime) -> bytes:
+def _location(link: Destination, query: bytes, path: bytes, at: datetime, blocked_domains: BlockedDomains) -> bytes:
     """Return the URL to redirect to at this time.
 
     Raises NotStarted if the link has not started yet, and Gone if it no longer redirects.
@@ -191,7 +203,8 @@ def _location(link: Destination, query: bytes, path: bytes, at: datetime) -> byt
     has_expired = link.expires_at is not None and at >= link.expires_at
     if link.is_gone or (has_expired and options.expired_url is None):
         REDIRECTS.labels("gone").inc()
-        raise Gone("This link has expired or was removed.")
+        is_blocked = any(blocked_domains.find(domain_of(url)) for url in (link.target, options.expired_url) if url)
+        raise (GoneAndBlocked if is_blocked else Gone)("This link has expired or was removed.")
     if options.starts_at is not None and at < options.starts_at:
         REDIRECTS.labels("unknown").inc()
         raise NotStarted("This link does not work yet.")
