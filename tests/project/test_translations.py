@@ -138,3 +138,14 @@ def test_errors_that_pages_may_show_can_be_translated(modules: str) -> None:
 )
 def test_unmarked_text_in_python_is_detected(source: str) -> None:
     assert len(_unmarked_texts(source)) == 1
+
+
+def test_no_message_is_inside_an_f_string() -> None:
+    """Babel does not look into f-strings, so such a message would be missing from the catalogues."""
+    hidden = [
+        f"{path.relative_to(SOURCE)}:{node.lineno}"
+        for path in SOURCE.rglob("*.py")
+        for node in ast.walk(ast.parse(path.read_bytes()))
+        if isinstance(node, ast.JoinedStr) and re.search(r"\b(Message|plural)\(", ast.unparse(node))
+    ]
+    assert hidden == []

@@ -95,6 +95,7 @@ _UNDO_RESULTS = {
 _OPPOSITES = {"add_tag": "remove_tag", "remove_tag": "add_tag", "enable": "disable", "disable": "enable"}
 _RESULTS = {action: result for action, (_, result) in _ACTIONS.items()} | _UNDO_RESULTS
 _ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
+_RESTORED_AS_DISABLED = Message("Links to blocked domains are restored as disabled.")
 
 
 def message_of(action: str, count: str, codes: Collection[str], tag: str = "") -> str:
@@ -115,7 +116,7 @@ def message_of(action: str, count: str, codes: Collection[str], tag: str = "") -
 def with_restore_note(message: str, service: LinkService, restored: Iterable[Link]) -> str:
     """Add to the message of a restore why some of the links are disabled, if there are any."""
     if message and any(map(service.blocked_domains_of, restored)):
-        return f"{message} {translate(Message('Links to blocked domains are restored as disabled.'))}"
+        return f"{message} {translate(_RESTORED_AS_DISABLED)}"
     return message
 
 
