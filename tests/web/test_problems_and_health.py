@@ -61,6 +61,7 @@ def test_every_error_has_a_status(kind: type[errors.UrlShortenerError]) -> None:
         "NotFound": 404,
         "NotStarted": 404,
         "Gone": 410,
+        "GoneAndBlocked": 410,
         "Forbidden": 403,
         "TooManyRequests": 429,
         "ConfigError": 500,
