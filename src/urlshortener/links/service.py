@@ -223,6 +223,8 @@ class LinkService:
         now = self._now()
         may_add_redirects = change.enabled is True or change.values.keys() & {*URL_FIELDS, *DATE_FIELDS}
         current = await self._find_including_deleted(principal, code) if may_add_redirects else None
+        if current and current.is_deleted:  # the write must not succeed unchecked if the link is restored meanwhile
+            raise _not_found()
         blocked = self._blocked_domains.blocked_urls(current) if current else {}
         # Some clients send all fields. They must still be able to edit or disable a link to a blocked domain.
         values = {name: value for name, value in change.values.items() if (name, value) not in blocked.items()}

@@ -170,8 +170,16 @@ async def test_a_link_cannot_be_enabled_while_it_is_being_restored(
     shortener: httpx.AsyncClient, links: Links, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     interleave(monkeypatch, links, "change", lambda: shortener.post(f"{URLS}/deleted/restore"))
-    assert (await shortener.patch(f"{URLS}/deleted", json={"enabled": True})).status_code == 422
+    assert (await shortener.patch(f"{URLS}/deleted", json={"enabled": True})).status_code == 404
     assert (await shortener.head("/deleted")).status_code == 410
+
+
+@pytest.mark.usefixtures("stopped")
+@pytest.mark.parametrize("values", [{"enabled": True}, {"url": GOOD}, {"expires_at": None}, {"title": "Spam"}])
+async def test_a_deleted_link_to_a_blocked_domain_is_not_found(
+    shortener: httpx.AsyncClient, values: dict[str, Any]
+) -> None:
+    assert (await shortener.patch(f"{URLS}/deleted", json=values)).status_code == 404
 
 
 @pytest.mark.usefixtures("stopped")
