@@ -1,6 +1,7 @@
 """The parameter `tag` of the analytics API."""
 
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
@@ -12,6 +13,7 @@ from tests.web.conftest import API_KEY, Clock, Links, access_event, client_for, 
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.analytics import link_groups
+from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.principal import Role, admin_of
@@ -37,6 +39,7 @@ async def client(
     keys: ApiKeys,
     sessions: Sessions,
     clock: Clock,
+    calendar: Calendar,
     readiness: Readiness,
 ) -> AsyncIterator[httpx.AsyncClient]:
     """`cat`, `dog` and `owl` have the tag `pets`. `cat` has the most clicks today, but only because of bots."""
@@ -47,7 +50,9 @@ async def client(
     details = {"ip_address": IN_GERMANY, "visitor": "1" * 32}
     await stats.record([access_event(code, n, at, **details) for n, (code, at) in enumerate(people)])
     await stats.record([access_event("cat", 100 + n, today, user_agent=BOT) for n in range(5)])
-    analytics = open_analytics(stats, archive, links.resolver.resolve_exactly, clock, sessions._database)
+    analytics = open_analytics(
+        stats, archive, links.resolver.resolve_exactly, clock, sessions._database, calendar=calendar
+    )
     async with client_for(analytics.app(readiness, auth=ApiKeyAuth(API_KEY, keys))) as client:
         yield client
 
@@ -149,3 +154,23 @@ async def test_a_previous_period_with_merged_months_is_left_out(client: httpx.As
     assert "previous" in (await get(client, series))["items"][0]
     assert "previous" not in await get(client, "/summary?start=2026-10-01&tag=pets")
     assert "previous" not in (await get(client, f"{series}&tag=pets"))["items"][0]
+    assert "previous" not in await get(client, "/summary?start=2026-10-12&tag=pets")  # would begin on August 30
+    assert (await get(client, "/summary?start=2026-10-13&tag=pets"))["previous"]["start"] == "2026-09-01"
+
+
+@pytest.mark.parametrize("route", ["/summary?", "/summary/breakdown?by=country&"])
+async def test_the_default_period_of_a_tag_is_shortened_to_the_retention_of_days(
+    client: httpx.AsyncClient, calendar: Calendar, route: str
+) -> None:
+    calendar.retention = replace(calendar.retention, days=timedelta(days=10))
+    assert (await get(client, f"{route}tag=pets"))["start"] == "2026-11-01"
+
+
+async def test_requests_for_unknown_tags_do_not_evict_the_sums_of_other_tags(
+    client: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    summary = await get(client, "/summary?tag=pets")
+    for number in range(20):
+        await client.get(f"{PATH}/summary?tag=unknown{number}")
+    monkeypatch.delattr(SqliteAnalytics, "records_by_day")  # adding up the links again would need it
+    assert await get(client, "/summary?tag=pets") == summary

@@ -140,6 +140,8 @@ class LinkGroups:
 
     async def find(self, tag: str) -> LinkGroup:
         """Return the links with a tag. If there are too many, return those of the last selection that still have it."""
+        if tag not in self._entries and not await self._index.find_most_clicked(tag, 1):
+            return LinkGroup(tag, frozenset())  # an unknown tag must not evict the sums of another one
         entry = await self._entry(tag)
         group = await self._choose_links(tag, entry.selection)
         if not group.is_capped:

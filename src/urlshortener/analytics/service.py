@@ -200,7 +200,7 @@ class AnalyticsService:
         return group
 
     async def period_stats(self, code: str | LinkGroup, period: Period) -> PeriodStats:
-        """Return the counts of an existing link."""
+        """Return the counts of a link or a group."""
         return PeriodStats.of(period, await self._reader.records(code, period))
 
     async def period_stats_of(self, codes: Collection[str], period: Period) -> Mapping[str, PeriodStats]:

@@ -12,7 +12,7 @@ from fastapi import APIRouter, Depends, Query
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.analytics.calendar import Period
+from urlshortener.analytics.calendar import Calendar, Period
 from urlshortener.analytics.day_record import ALL_LINKS, in_space
 from urlshortener.analytics.explanation import CountExplainer
 from urlshortener.analytics.link_groups import MAX_LINKS, LinkGroup
@@ -38,7 +38,7 @@ from urlshortener.web.api.route import ApiRoute
 
 PATH = "/api/v1/analytics"
 
-_WITHOUT_TAG = f"List the links with GET /api/v1/urls?tag=…, and then get their counts with GET {PATH}?code=…"
+_USE_CODES = f"List the links with GET /api/v1/urls?tag=…, and then get their counts with GET {PATH}?code=…"
 
 
 def _columns(model: Any) -> list[str]:
@@ -123,11 +123,11 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         With tag, all links with this tag are listed, in the order of their clicks by people.
         """
         space = request.state.principal.space
-        period = analytics.calendar.period(start, end) if start or end else None
+        period = _period(analytics.calendar, start, end, tag) if start or end else None
         if tag is not None:
             if code:
                 raise InvalidParameter("Use either tag or code.", "tag")
-            group = await _find_group(analytics, request, tag, period)
+            group = await _find_group(analytics, request, tag)
             codes = await _rank(analytics, group, period)
             return LinkAnalyticsPage(await _find_links(analytics, codes[offset : offset + limit], period), len(codes))
         if code:
@@ -142,13 +142,20 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
 
     @router.get("/summary", responses=problems(401, 404, 422, 503))
     async def get_summary(request: Request, start: _FirstDay = None, end: _EndDay = None, tag: _Tag = None) -> Summary:
-        """Get the total counts of all links, or of the links with a tag, in a period."""
+        """Get the total counts of all links, or of the links with a tag, in a period.
+
+        The counts include bots. The dashboard's “Clicks by people” is access_count minus bots.
+
+        The previous period consists of whole days. If the requested period includes today, the dashboard counts the
+        previous one only up to the current time of day, so it shows another trend. To compare only whole days, set end
+        to today's date.
+        """
         calendar = analytics.calendar
-        period = calendar.period(start, end)
-        links, before = await _select(analytics, request, tag, period), calendar.period_before(period)
-        previous = None
-        if before and (tag is None or before.start >= calendar.first_single_day):
-            previous = await analytics.period_stats(links, before)
+        period = _period(calendar, start, end, tag)
+        links, before = await _counted_links(analytics, request, tag), calendar.period_before(period)
+        if tag is not None and period.start - calendar.first_single_day < period.end - period.start:
+            before = None  # it would include merged months
+        previous = None if before is None else await analytics.period_stats(links, before)
         return Summary.of(calendar.now(), await analytics.period_stats(links, period), previous)
 
     @router.get("/summary/series", responses=problems(401, 404, 422, 503))
@@ -156,7 +163,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         request: Request, query: Annotated[SeriesQuery, Depends()], tag: _Tag = None
     ) -> Series:
         """Get the total counts of all links, or of the links with a tag, by hour or day."""
-        return await _find_series(analytics, await _select(analytics, request, tag), query)
+        return await _find_series(analytics, await _counted_links(analytics, request, tag), query)
 
     @router.get("/summary/breakdown", responses=problems(401, 404, 422, 503))
     async def get_summary_breakdown(
@@ -166,8 +173,8 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
 
         Bots are not included.
         """
-        period = analytics.calendar.period(start, end)
-        return Breakdown.of(by, await analytics.breakdown(await _select(analytics, request, tag, period), period))
+        period = _period(analytics.calendar, start, end, tag)
+        return Breakdown.of(by, await analytics.breakdown(await _counted_links(analytics, request, tag), period))
 
     @router.get("/{code}", responses=problems(401, 404, 422, 503))
     async def get_analytics(code: str, start: _FirstDayOrAllTime = None, end: _EndDay = None) -> LinkAnalytics:
@@ -211,32 +218,38 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
     return router
 
 
-async def _select(
-    analytics: AnalyticsService, request: Request, tag: str | None, period: Period | None = None
-) -> str | LinkGroup:
+def _period(calendar: Calendar, start: date | None, end: date | None, tag: str | None) -> Period:
+    """Return the requested period. With a tag, it must not include merged months. Raises InvalidParameter."""
+    period, first = calendar.period(start, end), calendar.first_single_day
+    if tag is None or period.start >= first:
+        return period
+    if start is None and period.end > first:
+        return Period(first, period.end)
+    raise InvalidParameter(f"With tag, the period must not begin before {first}. {_USE_CODES}", "start")
+
+
+async def _counted_links(analytics: AnalyticsService, request: Request, tag: str | None) -> str | LinkGroup:
     """Return the links with a tag. Without a tag, return the name under which all links of the space are counted."""
     if tag is None:
         return in_space(ALL_LINKS, request.state.principal.space)
-    return await _find_group(analytics, request, tag, period)
+    return await _find_group(analytics, request, tag)
 
 
-async def _find_group(analytics: AnalyticsService, request: Request, tag: str, period: Period | None) -> LinkGroup:
+async def _find_group(analytics: AnalyticsService, request: Request, tag: str) -> LinkGroup:
     """Return all links with a tag. Raises NotFound, or InvalidParameter if their clicks cannot be added up."""
     if request.state.principal.space != FIRST_SPACE:
-        raise InvalidParameter(f"tag only works in the first space. {_WITHOUT_TAG}", "tag")
-    if period and period.start < (first := analytics.calendar.first_single_day):
-        raise InvalidParameter(f"With tag, start must not be before {first}. {_WITHOUT_TAG}", "start")
+        raise InvalidParameter(f"tag only works in the first space. {_USE_CODES}", "tag")
     try:
         group = await analytics.find_group(normalise_tag(tag))
     except InvalidBody as error:
         raise InvalidParameter(error.message, "tag") from None
     if group.is_capped:
-        raise InvalidParameter(f"More than {MAX_LINKS:,} links have this tag. {_WITHOUT_TAG}", "tag")
+        raise InvalidParameter(f"More than {MAX_LINKS:,} links have this tag. {_USE_CODES}", "tag")
     return group
 
 
 async def _rank(analytics: AnalyticsService, group: LinkGroup, period: Period | None) -> Sequence[str]:
-    """Return all codes of a group, most clicks by people first. Codes with equal clicks are sorted."""
+    """Return all codes of a group, most clicks by people first. Ties are sorted by code."""
     if period is None:
         clicks: Mapping[str, int] = {
             code: link.access_count - link.bots for code, link in (await analytics.get_many(group.codes)).items()
