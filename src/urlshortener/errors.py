@@ -161,7 +161,7 @@ class Gone(InvalidRequest):
 
 
 class GoneAndBlocked(Gone):
-    """The link no longer redirects, and led to a blocked domain. Only the page for visitors differs from Gone."""
+    """Like Gone, but visitors get a warning, because one of the URLs of the link is on a blocked domain."""
 
 
 class Unavailable(UrlShortenerError):

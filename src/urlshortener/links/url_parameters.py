@@ -19,10 +19,11 @@ def split_at_query(url: str) -> tuple[str, str, str]:
 def exported_utm_values(url: str) -> Mapping[str, str]:
     """Return the decoded value of each of EXPORTED_UTM_PARAMETERS, or an empty string if the URL lacks it.
 
-    Control characters stay percent-encoded, because they could break a CSV reader or affect a terminal.
+    Surrounding white space is removed. Control characters stay percent-encoded, because they could break a CSV
+    reader or affect a terminal.
     """
-    query = dict(parse_qsl(split_at_query(url)[1])) if "utm_" in url else {}
-    return {name: _escape_controls(query[name]) if name in query else "" for name in EXPORTED_UTM_PARAMETERS}
+    query = dict(parse_qsl(split_at_query(url)[1])) if "utm" in url else {}
+    return {name: _escape_controls(query[name].strip()) if name in query else "" for name in EXPORTED_UTM_PARAMETERS}
 
 
 def _escape_controls(text: str) -> str:

@@ -35,9 +35,7 @@ _PROBLEMS: dict[int | str, tuple[str, str]] = {
     ),
     BLOCKED: (
         Message("Link blocked"),
-        Message(
-            "This link led to a site that has been blocked. Be careful with the message or page that contained it."
-        ),
+        Message("This link points to a blocked site. Be careful with the message or page that contained it."),
     ),
     403: (Message("Not allowed"), Message("Your role does not allow this. Ask an admin for help.")),
     404: (

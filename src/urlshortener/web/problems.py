@@ -83,7 +83,7 @@ class Problem:
     detail: str
     field: str | None = None  # the invalid field, parameter or header, if any
     headers: Mapping[str, str] = dataclasses.field(default_factory=dict)
-    page: str = ""  # the key of the text for visitors in web/pages.py, if it is not `code`
+    page_key: str = ""  # of the text for visitors in web/pages.py, if it is not `code`
 
     @property
     def title(self) -> str:
@@ -130,8 +130,8 @@ def problem_of(error: UrlShortenerError) -> Problem:
     if isinstance(error, errors.Unauthorized):
         headers["WWW-Authenticate"] = "Bearer"
     detail = error.message or Message("This is not possible at the moment.")
-    page = pages.BLOCKED if isinstance(error, errors.GoneAndBlocked) else ""
-    return Problem(status, error.code, detail, getattr(error, "field", None), headers, page)
+    page_key = pages.BLOCKED if isinstance(error, errors.GoneAndBlocked) else ""
+    return Problem(status, error.code, detail, getattr(error, "field", None), headers, page_key)
 
 
 async def problem_response(request: Request, problem: Problem) -> Response:
@@ -159,7 +159,7 @@ def render_problem(request: Request, problem: Problem) -> Response:
         if is_dashboard(request.scope["path"]):
             html = pages.dashboard_problem_page(problem.status, problem.detail, language_of(request))
         else:
-            html = pages.problem_page(problem.status, problem.page or problem.code, language_of(request))
+            html = pages.problem_page(problem.status, problem.page_key or problem.code, language_of(request))
         return pages.page(html, problem.status, {**headers, "Vary": "Accept, Accept-Language"})
     if not request.scope["path"].startswith("/api/"):
         headers["Vary"] = "Accept"

@@ -159,7 +159,7 @@ async def test_the_export_of_links_has_their_channels_and_an_import_ignores_them
 async def test_control_characters_in_a_source_stay_encoded_in_exports(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str
 ) -> None:
-    await shorten(browser, "https://example.com/?utm_source=%C3%BC%00%1B%C2%9B", code="cat")
+    await shorten(browser, "https://example.com/?utm_source=%C3%BC%00%1B%C2%9B%0A", code="cat")
     await stats.record([access_event("cat", 1, clock.at)])
     file = await (browser if path.startswith("/ui") else shortener).get(path)
     assert "ü%00%1B%C2%9B," in file.text

@@ -150,7 +150,7 @@ def _domain_to_block(text: str, own_hosts: OwnHosts) -> str:
 
 
 def _domain_of_target(target: str) -> str:
-    """Raises InvalidUrl if the target has no domain, such as an IPv6 address or a phone number."""
+    """Return the domain of a target. Raises InvalidUrl for an IPv6 address or a phone number."""
     try:
         return normalise_domain(domain_of(target))
     except InvalidUrl:

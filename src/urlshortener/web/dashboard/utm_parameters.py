@@ -85,7 +85,7 @@ class SourceNames:
 
     def of(self, link: Link) -> str:
         """Return the `utm_source` of a link's target, or an empty string."""
-        source = exported_utm_values(link.target)["utm_source"].strip()
+        source = exported_utm_values(link.target)["utm_source"]
         return self._names.setdefault(source.casefold(), source)
 
 

@@ -114,7 +114,7 @@ def message_of(action: str, count: str, codes: Collection[str], tag: str = "") -
 
 
 def with_restore_note(message: str, service: LinkService, restored: Iterable[Link]) -> str:
-    """Add to the message of a restore why some of the links are disabled, if there are any."""
+    """Append a note if some of the restored links stay disabled."""
     if message and any(map(service.blocked_domains_of, restored)):
         return f"{message} {translate(_RESTORED_AS_DISABLED)}"
     return message
