@@ -161,7 +161,12 @@ def _measure_blocked_domain(run: Run, database: str, service: Service) -> None:
     with signed_in(service.urls[0]) as client:
         path = client.post("/ui/blocked-domains", data={"domain": "example.com"}).headers["Location"]
         _measure(run, f"{database}, page", service, {"a blocked domain that every link has": path}, _FAST_MS)
-        client.post("/ui/blocked-domains", data={"unblock": "example.com"})
+        others = ["shop.example.com", "spam.example"]  # without links
+        for domain in others:
+            client.post("/ui/blocked-domains", data={"domain": domain})
+        _measure(run, f"{database}, page", service, {"three blocked domains": "/ui/blocked-domains"}, _FAST_MS)
+        for domain in ("example.com", *others):
+            client.post("/ui/blocked-domains", data={"unblock": domain})
 
 
 def _measure_full_export(run: Run, database: str, service: Service, count: int) -> None:

@@ -233,7 +233,7 @@ async def test_the_pages_say_why_a_restored_link_is_disabled(browser: httpx.Asyn
     restored = await browser.get((await change(browser, action="restore", code="deleted")).headers["Location"])
     assert "Restored /deleted. Links to blocked domains are restored as disabled." in text_of(restored)
     page = await browser.get("/ui/links/deleted")
-    assert "shop.evil.example is blocked. Change the URL" in text_of(page)
+    assert "shop.evil.example is blocked. This link cannot be enabled" in text_of(page)
     assert 'value="enable"' not in page.text
 
 
@@ -403,3 +403,16 @@ async def test_visitors_are_warned_about_a_link_that_led_to_a_blocked_domain(
     await submit(browser, unblock="evil.example")
     assert "Link no longer available" in (await shortener.get(path, headers={"Accept": "text/html"})).text
     assert (await shortener.get(path)).json() == document.json()
+
+
+@pytest.mark.usefixtures("stopped")
+async def test_the_pages_offer_to_disable_links_that_are_still_active(browser: httpx.AsyncClient) -> None:
+    await submit(browser, domain="unused.example")
+    page = await browser.get(PAGE)
+    assert re.findall(r"(\S+) is blocked, but some links", text_of(page)) == ["evil.example"]
+    assert follow(page, "Disable the existing links…") == f"{PAGE}?domain=evil.example"
+    link = await browser.get("/ui/links/active")
+    assert follow(link, "Disable the existing links…") == f"{PAGE}?domain=shop.evil.example"
+    await change(browser, action="disable", code="active")
+    for path in (PAGE, "/ui/links/active"):
+        assert "Disable the existing links" not in (await browser.get(path)).text

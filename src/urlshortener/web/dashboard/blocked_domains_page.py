@@ -1,7 +1,7 @@
 """The page on which admins block domains, so that no new link can lead to them."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from urllib.parse import urlencode
@@ -10,11 +10,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.blocklist.store import BlockedDomainStore
+from urlshortener.blocklist.store import BlockedDomain, BlockedDomainStore
 from urlshortener.errors import InvalidRequest, InvalidUrl, NotFound, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.selection import DISABLED, LinkFilter
+from urlshortener.links.selection import ACTIVE, DISABLED, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain, normalise_url
 from urlshortener.messages import Message
@@ -28,6 +28,7 @@ from urlshortener.web.public_url import PublicUrl
 
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
+_MAX_CHECKED_DOMAINS = 3  # each needs a search
 _ADDRESS_OR_RANGE = re.compile(
     r"https?://(?P<address>[0-9.]*[0-9])\.?(?P<mask>/(\d\d?|(\d+\.){3}\d+))?/?", re.IGNORECASE
 )
@@ -120,6 +121,7 @@ class BlockedDomainsPage:
             typed=typed if blocking_domain or was_unblocked or not domain else domain,
             errors={"domain": error_message(error)} if error else {},
             listed=listed[:_DOMAINS_ON_A_PAGE],
+            with_active_links=[] if domain or start else await self._with_active_links(principal, listed),
             start=start,
             next_start=start + _DOMAINS_ON_A_PAGE if len(listed) > _DOMAINS_ON_A_PAGE else None,
             domains_in_file=len(self._store.current.in_file),
@@ -127,10 +129,17 @@ class BlockedDomainsPage:
             zone=reader_zone(request),
         )
 
-    async def _count_links(self, principal: Principal, selection: LinkFilter) -> int | None:
-        """Return at most _MAX_COUNTED_LINKS, or None if the links cannot be counted at the moment."""
+    async def _with_active_links(self, principal: Principal, listed: Sequence[BlockedDomain]) -> Sequence[str]:
+        """Return those of the latest domains that still have active links, in case an admin was interrupted."""
+        latest = [each.domain for each in listed[:_MAX_CHECKED_DOMAINS]]
+        return [each for each in latest if await self._count_links(principal, LinkFilter(domain=each, state=ACTIVE), 1)]
+
+    async def _count_links(
+        self, principal: Principal, selection: LinkFilter, limit: int = _MAX_COUNTED_LINKS
+    ) -> int | None:
+        """Return at most `limit`, or None if the links cannot be counted at the moment."""
         with suppress(Unavailable):
-            return await self._links.count(principal, selection, _MAX_COUNTED_LINKS)
+            return await self._links.count(principal, selection, limit)
         return None
 
 
