@@ -34,9 +34,12 @@ def test_an_admin_blocks_a_domain_and_disables_its_links(chromium: Browser, syst
 
         page.get_by_role("button", name="Disable the existing links").click()
         expect(page.get_by_text("This changes all links that match")).to_be_visible()
+        found = Axe().run(page)
+        assert found.violations_count == 0, found.generate_report()
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_text("Disabled").first).to_be_visible()
     wait_until(lambda: httpx.head(f"{system.shortener}/{code}").status_code == 410, "the link is disabled", 10)
+    assert "Link blocked" in httpx.get(f"{system.shortener}/{code}", headers={"Accept": "text/html"}).text
 
 
 def test_a_domain_is_blocked_from_the_first_request_after_a_restart() -> None:

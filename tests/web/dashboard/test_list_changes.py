@@ -371,5 +371,5 @@ async def test_the_confirmation_names_the_newest_links_that_will_change(
         clock.advance(seconds=1)
     await shorten(browser, "https://example.com/", code="unrelated")
     text = text_of(await change(browser, "/ui/change?domain=shop.example", action="disable", all="yes"))
-    assert re.findall(r"/(shop\d)", text) == ["shop7", "shop6", "shop5", "shop4", "shop3"] and "unrelated" not in text
-    assert "/shop7 Sale /shop6 https://shop.example/6" in text and "and 3 other links" in text
+    assert re.findall(r"/(shop\d)", text) == ["shop7", "shop6", "shop5"] and "unrelated" not in text
+    assert "/shop7 Sale /shop6 https://shop.example/6" in text and "and 5 other links" in text
