@@ -249,6 +249,13 @@ class AnalyticsService:
         clicks = await self._groups.clicks_by_link(group, period.day_numbers, day_number(self.calendar.today))
         return dict(islice(clicks.items(), limit))
 
+    async def all_time_clicks_of(self, group: LinkGroup) -> Mapping[str, int]:
+        """Return the clicks by people on every link of a group, by code, most clicks first."""
+        links = await self.get_many(group.codes)
+        clicks = Counter(dict.fromkeys(sorted(group.codes), 0))
+        clicks.update({code: link.access_count - link.bots for code, link in links.items()})
+        return dict(clicks.most_common())
+
     async def top_links_by_value(
         self, group: LinkGroup | None, dimension: str, value: str, period: Period, limit: int
     ) -> Mapping[str, int]:

@@ -74,6 +74,10 @@ class BlockedDomains:
     def _is_blocked(self, url: str) -> bool:
         if self.in_database is None:
             raise StoreUnavailable(Message("The service is starting. Try again in a moment."))
+        return self.matches(url)
+
+    def matches(self, url: str) -> bool:
+        """Return whether a normalised URL is known to be on a blocked domain. Unlike `check`, it never raises."""
         return bool((self.in_file or self.in_database) and self.find(domain_of(url)))
 
     def find(self, domain: str) -> str:

@@ -223,7 +223,7 @@ class LinkService:
         now = self._now()
         may_add_redirects = change.enabled is True or change.values.keys() & {*URL_FIELDS, *DATE_FIELDS}
         current = await self._find_including_deleted(principal, code) if may_add_redirects else None
-        if current and current.is_deleted:  # the write must not succeed unchecked if the link is restored meanwhile
+        if current and current.is_deleted:  # otherwise, a concurrent restore could bypass the checks below
             raise _not_found()
         blocked = self._blocked_domains.blocked_urls(current) if current else {}
         # Some clients send all fields. They must still be able to edit or disable a link to a blocked domain.
@@ -301,7 +301,7 @@ class LinkService:
         change = self._validator.check_change(change, own_hosts, now)
         current = await self._find_including_deleted(principal, code)
         _check_new_order(current, change)
-        # Check the link as if it were deleted, because it may be by the time it is written.
+        # Treat the link as deleted: another request may delete it between this check and the write.
         if current and self.would_reach_blocked_domain(dataclasses.replace(current, deleted_at=now), change):
             change = dataclasses.replace(change, enabled=False)
         if is_link_key(code):

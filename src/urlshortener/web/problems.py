@@ -83,7 +83,7 @@ class Problem:
     detail: str
     field: str | None = None  # the invalid field, parameter or header, if any
     headers: Mapping[str, str] = dataclasses.field(default_factory=dict)
-    page_key: str = ""  # of the text for visitors in web/pages.py, if it is not `code`
+    page_key: str = ""  # selects the visitor's page in web/pages.py; by default, `code` does
 
     @property
     def title(self) -> str:

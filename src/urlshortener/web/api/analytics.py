@@ -2,7 +2,7 @@
 
 import asyncio
 import re
-from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Sequence
 from dataclasses import MISSING, fields
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Annotated, Any, get_args, get_type_hints
@@ -147,14 +147,15 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         The counts include bots. The dashboard's “Clicks by people” is access_count minus bots.
 
         The previous period consists of whole days. If the requested period includes today, the dashboard counts the
-        previous one only up to the current time of day, so it shows another trend. To compare only whole days, set end
-        to today's date.
+        previous one only up to the current time of day, so its trend can differ. To compare only whole days, set end to
+        today's date.
         """
         calendar = analytics.calendar
         period = _period(calendar, start, end, tag)
         links, before = await _counted_links(analytics, request, tag), calendar.period_before(period)
-        if tag is not None and period.start - calendar.first_single_day < period.end - period.start:
-            before = None  # it would include merged months
+        previous_start = period.start - (period.end - period.start)  # `period_before` rounds it in merged months
+        if tag is not None and previous_start < calendar.first_single_day:
+            before = None
         previous = None if before is None else await analytics.period_stats(links, before)
         return Summary.of(calendar.now(), await analytics.period_stats(links, period), previous)
 
@@ -251,11 +252,8 @@ async def _find_group(analytics: AnalyticsService, request: Request, tag: str) -
 async def _rank(analytics: AnalyticsService, group: LinkGroup, period: Period | None) -> Sequence[str]:
     """Return all codes of a group, most clicks by people first. Ties are sorted by code."""
     if period is None:
-        clicks: Mapping[str, int] = {
-            code: link.access_count - link.bots for code, link in (await analytics.get_many(group.codes)).items()
-        }
-    else:
-        clicks = await analytics.top_links_of(group, period, MAX_LINKS)
+        return list(await analytics.all_time_clicks_of(group))
+    clicks = await analytics.top_links_of(group, period, MAX_LINKS)
     return sorted(group.codes, key=lambda code: (-clicks.get(code, 0), code))
 
 

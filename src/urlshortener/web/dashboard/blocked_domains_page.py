@@ -121,7 +121,7 @@ class BlockedDomainsPage:
             typed=typed if blocking_domain or was_unblocked or not domain else domain,
             errors={"domain": error_message(error)} if error else {},
             listed=listed[:_DOMAINS_ON_A_PAGE],
-            with_active_links=[] if domain or start else await self._with_active_links(principal, listed),
+            with_active_links=[] if domain or start else await self._find_still_active(principal, listed),
             start=start,
             next_start=start + _DOMAINS_ON_A_PAGE if len(listed) > _DOMAINS_ON_A_PAGE else None,
             domains_in_file=len(self._store.current.in_file),
@@ -129,8 +129,8 @@ class BlockedDomainsPage:
             zone=reader_zone(request),
         )
 
-    async def _with_active_links(self, principal: Principal, listed: Sequence[BlockedDomain]) -> Sequence[str]:
-        """Return those of the latest domains that still have active links, in case an admin was interrupted."""
+    async def _find_still_active(self, principal: Principal, listed: Sequence[BlockedDomain]) -> Sequence[str]:
+        """Return the most recently blocked domains that still have active links."""
         latest = [each.domain for each in listed[:_MAX_CHECKED_DOMAINS]]
         return [each for each in latest if await self._count_links(principal, LinkFilter(domain=each, state=ACTIVE), 1)]
 

@@ -24,7 +24,6 @@ from urlshortener.links.codes import codes_in_path, split_path
 from urlshortener.links.forwarding import append_path, append_query, escape_query, merge_query, without_qr_parameter
 from urlshortener.links.link import Destination, RedirectOptions
 from urlshortener.links.resolver import LinkResolver
-from urlshortener.links.target_url import domain_of
 from urlshortener.telemetry import FOUND_IN, REDIRECTS, SPECULATIVE_REQUESTS, current_span, spool_span
 from urlshortener.web.limits import RequestLimits
 from urlshortener.web.middleware.metrics import SPECULATIVE
@@ -203,7 +202,7 @@ def _location(link: Destination, query: bytes, path: bytes, at: datetime, blocke
     has_expired = link.expires_at is not None and at >= link.expires_at
     if link.is_gone or (has_expired and options.expired_url is None):
         REDIRECTS.labels("gone").inc()
-        is_blocked = any(blocked_domains.find(domain_of(url)) for url in (link.target, options.expired_url) if url)
+        is_blocked = any(blocked_domains.matches(url) for url in (link.target, options.expired_url) if url)
         raise (GoneAndBlocked if is_blocked else Gone)("This link has expired or was removed.")
     if options.starts_at is not None and at < options.starts_at:
         REDIRECTS.labels("unknown").inc()

@@ -6,7 +6,6 @@ with another zone has no breakdowns, because they are only stored for the servic
 
 import asyncio
 import dataclasses
-from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -261,10 +260,7 @@ class ClicksReader:
     async def read_all_time_by_link(self, group: LinkGroup) -> Mapping[str, int]:
         """Return the clicks by people since the links were created, by code, most clicks first. Raises Unavailable."""
         async with time_limit(_MAX_SECONDS):
-            links = await self._analytics.get_many(group.codes)
-        clicks = Counter(dict.fromkeys(sorted(group.codes), 0))
-        clicks.update({code: link.access_count - link.bots for code, link in links.items()})
-        return dict(clicks.most_common())
+            return await self._analytics.all_time_clicks_of(group)
 
     async def explain(self, view: View, code: str | None = None) -> Sequence[str]:
         """Return sentences that explain the clicks, if the view shows them. This also works during an outage."""
