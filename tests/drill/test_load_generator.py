@@ -10,7 +10,7 @@ from pathlib import Path
 
 from bench.harness.http_client import CLOSED
 from drill.impact import _Window, freshness
-from drill.load_generator import LoadPlan
+from drill.load_generator import LoadPlan, code_of
 from drill.request_log import REDIRECTS, Outcome, Request, RequestLog, Stream
 
 SECONDS = 1.0
@@ -97,6 +97,8 @@ async def test_each_kind_of_failure_has_its_own_outcome_in_the_log(tmp_path: Pat
     def fail(method: str, path: str) -> bytes | None:
         if method == "POST" or path.startswith("/api/"):
             return success(method, path)
+        if path == f"/{code_of('d', Stream.ONE_SHOT, 0)}":
+            return None  # the request is retried until it fails on a new connection, which counts as "broken"
         responses = (
             b"HTTP/1.1 307 T\r\nlocation: https://elsewhere.example/\r\ncontent-length: 0\r\n\r\n",
             b"HTTP/1.1 404 N\r\ncontent-length: 0\r\n\r\n",

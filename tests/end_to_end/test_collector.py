@@ -16,7 +16,7 @@ from opentelemetry.proto.common.v1.common_pb2 import AnyValue, KeyValue
 from opentelemetry.proto.trace.v1.trace_pb2 import ResourceSpans, ScopeSpans, Span
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.end_to_end.client import create_link
+from tests.end_to_end.client import access_count, create_link
 from tests.end_to_end.systems import System, all_in_one
 from tests.local_servers.collector import CONFIG, MANIFEST, ROOT, Collector, binary
 from tests.local_servers.otlp import OtlpReceiver
@@ -77,10 +77,12 @@ def test_no_span_is_lost_when_jaeger_restarts_under_load(
     restart.start()
     clicks = _follow(f"{system.shortener}/{code}")
     restart.join()
+    wait_until(lambda: access_count(system, code) == clicks, "every click is counted", within_seconds=30)
     system.shortener_process.stop()  # the process sends its last spans before it stops
     wait_until(lambda: len(_redirects(receiver)) >= clicks, "every span arrives", within_seconds=30)
     assert len(_redirects(receiver)) == clicks
-    assert len({span.trace for span in receiver.named("count access event")}) == clicks
+    wait_until(lambda: len(_counted(receiver)) >= clicks, "the spans of counting arrive", within_seconds=30)
+    assert len(_counted(receiver)) == clicks
     accepted = collector.own_metrics()["otelcol_receiver_accepted_spans"]
     assert accepted >= 4 * clicks, "a click has at least four spans"
     wait_until(
@@ -172,6 +174,11 @@ def _send(collector: Collector, count: int) -> None:
 
 def _redirects(receiver: OtlpReceiver) -> set[str]:
     return {span.id for span in receiver.named("GET /{code}")}
+
+
+def _counted(receiver: OtlpReceiver) -> set[str]:
+    """Return the traces whose click was counted. The collector may send these spans in a later batch."""
+    return {span.trace for span in receiver.named("count access event")}
 
 
 def _restart(receiver: OtlpReceiver) -> None:
