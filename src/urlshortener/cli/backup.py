@@ -4,7 +4,7 @@ import argparse
 import os
 import re
 import sys
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from urlshortener.bootstrap.backup import back_up, record_backup
@@ -13,6 +13,7 @@ from urlshortener.server.listener import raise_descriptor_limit
 from urlshortener.settings import Settings
 
 _NAME = re.compile(r"urlshortener-\d{8}T\d{6}Z\.tar\.gz")
+_SECOND = timedelta(seconds=1)
 
 
 async def run(settings: Settings, arguments: argparse.Namespace) -> int:
@@ -34,10 +35,21 @@ def _file(path: Path, *, is_folder: bool) -> Path:
     """Return the path of the new backup. If it cannot be used, `back_up` reports the error."""
     if not is_folder and not os.path.isdir(path):  # noqa: PTH112  # unlike Path, os.path ignores all errors
         return path
-    time = utc_now()
-    while os.path.exists(file := path / f"urlshortener-{time:%Y%m%dT%H%M%SZ}.tar.gz"):  # noqa: PTH110
-        time += timedelta(seconds=1)  # the previous backup may have begun in the same second
-    return file
+    # If backups begin in the same second, their names are ahead of the clock. The new one must sort after them.
+    now = utc_now()
+    next_minute = (now + seconds * _SECOND for seconds in range(60))
+    time = max((time for time in next_minute if _exists(path, time)), default=now)
+    while _exists(path, time):
+        time += _SECOND
+    return path / _name(time)
+
+
+def _name(time: datetime) -> str:
+    return f"urlshortener-{time:%Y%m%dT%H%M%SZ}.tar.gz"
+
+
+def _exists(folder: Path, time: datetime) -> bool:
+    return os.path.exists(folder / _name(time))  # noqa: PTH110
 
 
 def _delete_old(new: Path, keep: int) -> None:
