@@ -87,3 +87,21 @@ def test_shutdown_waits_at_most_a_second_and_counts_queued_spans_as_lost(
     sender.shutdown()
     assert time.monotonic() - start < 2
     assert _lost_and_sent() == (lost + 1, sent)
+
+
+def test_shutdown_sends_queued_spans_even_if_the_thread_was_not_waiting_for_them(
+    exporter: FakeExporter, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run = SpanSender._run
+
+    def run_after_shutdown_has_begun(sender: SpanSender) -> None:
+        sender._wake.wait(30)
+        run(sender)
+
+    monkeypatch.setattr(SpanSender, "_run", run_after_shutdown_has_begun)
+    monkeypatch.setattr(span_sender, "_SHUTDOWN_SECONDS", 30)  # for a busy machine
+    exporter.unblock.set()
+    sender = SpanSender(exporter)  # type: ignore[arg-type]
+    sender.on_end(_SPAN)
+    sender.shutdown()
+    assert exporter.exports == 1

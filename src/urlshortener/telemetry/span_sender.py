@@ -100,9 +100,11 @@ class SpanSender(SpanProcessor):
             self._wake.set()
 
     def _run(self) -> None:
-        while not self._is_stopping:
+        is_last_round = False
+        while not is_last_round:
             self._wake.wait(_INTERVAL_SECONDS)
             self._wake.clear()
+            is_last_round = self._is_stopping  # read before sending, so that all spans from before a shutdown are sent
             while self._queue:
                 self._send([self._queue.popleft() for _ in range(min(len(self._queue), _MAX_PER_MESSAGE))])
 
