@@ -45,6 +45,16 @@ def test_a_new_link_has_a_count_of_zero(system: System) -> None:
     assert (stats["access_count"], stats["last_accessed_at"], stats["visitors"]) == (0, None, 0)
 
 
+async def test_the_count_of_a_tag_is_the_sum_of_its_links(system: System) -> None:
+    cat, dog, fox = (create_link(system, tags=[tag]) for tag in ("pets", "pets", "wild"))
+    expected = follow_links(system, [cat, dog, dog, *[fox] * 4])
+    assert await wait_for_counts(system, expected, 10) == expected
+    url, query = f"{system.analytics}/api/v1/analytics", {"tag": "pets"}
+    assert httpx.get(f"{url}/summary", params=query, headers=WITH_KEY, timeout=10).json()["access_count"] == 3
+    listed = httpx.get(url, params=query, headers=WITH_KEY, timeout=10).json()["items"]
+    assert [(item["code"], item["access_count"]) for item in listed] == [(dog, 2), (cat, 1)]
+
+
 def test_both_services_return_404_for_an_unknown_code(system: System) -> None:
     assert httpx.get(f"{system.shortener}/nobody12").status_code == 404
     assert httpx.get(f"{system.analytics}/api/v1/analytics/nobody12", headers=WITH_KEY).status_code == 404

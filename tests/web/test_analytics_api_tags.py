@@ -103,6 +103,16 @@ async def test_all_links_of_a_tag_are_listed_by_their_clicks_by_people(
     assert ([(item["code"], item["access_count"]) for item in page["items"]], page["total"]) == (listed, 3)
 
 
+@pytest.mark.parametrize("query", ["", "&start=2026-11-23"])
+async def test_links_with_equal_clicks_are_listed_by_code(
+    client: httpx.AsyncClient, shortener: httpx.AsyncClient, clock: Clock, query: str
+) -> None:
+    for code in ("bee", "elk", "ant"):
+        await created(shortener, code=code, tags=["new"])
+        clock.advance(seconds=1)
+    assert [item["code"] for item in (await get(client, f"?tag=new{query}"))["items"]] == ["ant", "bee", "elk"]
+
+
 async def test_a_deleted_link_no_longer_counts_for_its_tag(
     client: httpx.AsyncClient, shortener: httpx.AsyncClient
 ) -> None:
