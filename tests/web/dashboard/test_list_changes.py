@@ -363,13 +363,12 @@ async def test_the_changed_links_show_their_new_target_after_expiry(browser: htt
     assert (await result_of(browser, done)).count("Target after expiry: https://a.example/") == 2
 
 
-async def test_the_confirmation_names_the_newest_links_that_will_change(
-    browser: httpx.AsyncClient, clock: Clock
-) -> None:
+async def test_the_confirmation_names_the_newest_links_that_match(browser: httpx.AsyncClient, clock: Clock) -> None:
     for number in range(8):
         await shorten(browser, f"https://shop.example/{number}", code=f"shop{number}", title="Sale" * (number == 7))
         clock.advance(seconds=1)
     await shorten(browser, "https://example.com/", code="unrelated")
+    await change(browser, action="disable", code="shop6")
     text = text_of(await change(browser, "/ui/change?domain=shop.example", action="disable", all="yes"))
     assert re.findall(r"/(shop\d)", text) == ["shop7", "shop6", "shop5"] and "unrelated" not in text
-    assert "/shop7 Sale /shop6 https://shop.example/6" in text and "and 5 other links" in text
+    assert "/shop7 Sale /shop6 disabled https://shop.example/6" in text and "and 5 other links" in text
