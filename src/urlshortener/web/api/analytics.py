@@ -226,7 +226,7 @@ def _period(calendar: Calendar, start: date | None, end: date | None, tag: str |
         return period
     if start is None and period.end > first:
         return Period(first, period.end)
-    raise InvalidParameter(f"With tag, the period must not begin before {first}. {_USE_CODES}", "start")
+    raise InvalidParameter(f"If tag is set, the period must not begin before {first}. {_USE_CODES}", "start")
 
 
 async def _counted_links(analytics: AnalyticsService, request: Request, tag: str | None) -> str | LinkGroup:
@@ -239,7 +239,7 @@ async def _counted_links(analytics: AnalyticsService, request: Request, tag: str
 async def _find_group(analytics: AnalyticsService, request: Request, tag: str) -> LinkGroup:
     """Return all links with a tag. Raises NotFound, or InvalidParameter if their clicks cannot be added up."""
     if request.state.principal.space != FIRST_SPACE:
-        raise InvalidParameter(f"tag only works in the first space. {_USE_CODES}", "tag")
+        raise InvalidParameter(f"tag can only be used in the first space. {_USE_CODES}", "tag")
     try:
         group = await analytics.find_group(normalise_tag(tag))
     except InvalidBody as error:
