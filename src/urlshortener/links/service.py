@@ -258,9 +258,12 @@ class LinkService:
         return bool(self._blocked_domains.find(normalise_domain(domain)))
 
     def blocked_domains_of(self, link: Link) -> Sequence[str]:
-        """Return the blocked domains to which a link redirects now or later, or would if it were enabled."""
+        """Return the blocked domains to which a link redirects now or later, or would if it were enabled.
+
+        If the link leads to a subdomain of a blocked domain, that blocked domain is returned.
+        """
         periods = redirect_periods(dataclasses.replace(link, enabled=True), self._now())
-        return sorted(filter(self._blocked_domains.find, {domain_of(url) for _, url in periods}))
+        return sorted({self._blocked_domains.find(domain_of(url)) for _, url in periods} - {""})
 
     def would_reach_blocked_domain(self, link: Link, change: Change) -> bool:
         """Return whether a link would lead to a blocked domain again if it were changed and, if needed, restored."""

@@ -11,9 +11,10 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.pages import change, follow, found, hidden_fields, save, shorten, text_of
+from tests.web.dashboard.pages import change, follow, found, hidden_fields, save, shorten, sign_in, text_of
 from tests.web.dashboard.undo import EVIL, GOOD
 from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.links import service
 from urlshortener.principal import Role, admin_of
@@ -129,7 +130,7 @@ async def test_a_link_that_still_redirects_can_be_edited(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient
 ) -> None:
     assert (await shortener.patch(f"{URLS}/active", json={"enabled": True, "title": "Spam"})).status_code == 200
-    assert "shop.evil.example is blocked. Blocking a domain does not" in text_of(await browser.get("/ui/links/active"))
+    assert "evil.example is blocked. Blocking a domain does not" in text_of(await browser.get("/ui/links/active"))
 
 
 @pytest.mark.usefixtures("stopped")
@@ -233,7 +234,7 @@ async def test_the_pages_say_why_a_restored_link_is_disabled(browser: httpx.Asyn
     restored = await browser.get((await change(browser, action="restore", code="deleted")).headers["Location"])
     assert "Restored /deleted. Links to blocked domains are restored as disabled." in text_of(restored)
     page = await browser.get("/ui/links/deleted")
-    assert "shop.evil.example is blocked. This link cannot be enabled" in text_of(page)
+    assert "evil.example is blocked. This link cannot be enabled" in text_of(page)
     assert 'value="enable"' not in page.text
 
 
@@ -327,6 +328,9 @@ async def test_a_domain_can_be_entered_as_a_url(browser: httpx.AsyncClient, type
         ("https://203.0.113", "Enter one complete IP address."),
         ("http://s.example/cat", "Enter the target of the link instead."),
         ("/report.pdf", "No link has this code."),
+        ("/report.pdf/", "No link has this code."),
+        ("/report.pdf?page=2", "No link has this code."),
+        ("203.0.113.0/255.255.255", "Enter one complete IP address."),
     ],
 )
 async def test_invalid_input_is_kept_in_the_form(browser: httpx.AsyncClient, typed: str, error: str) -> None:
@@ -412,7 +416,30 @@ async def test_the_pages_offer_to_disable_links_that_are_still_active(browser: h
     assert re.findall(r"(\S+) is blocked, but some links", text_of(page)) == ["evil.example"]
     assert follow(page, "Disable the existing links…") == f"{PAGE}?domain=evil.example"
     link = await browser.get("/ui/links/active")
-    assert follow(link, "Disable the existing links…") == f"{PAGE}?domain=shop.evil.example"
-    await change(browser, action="disable", code="active")
+    assert follow(link, "Disable the existing links…") == f"{PAGE}?domain=evil.example"  # not only its subdomain
+    await change(browser, action="disable", code=["active", "expired"])
     for path in (PAGE, "/ui/links/active"):
         assert "Disable the existing links" not in (await browser.get(path)).text
+
+
+@pytest.mark.parametrize("state", ["scheduled", "expired"])
+async def test_the_warning_includes_links_that_are_neither_active_nor_disabled(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, clock: Clock, state: str
+) -> None:
+    fields = {
+        "scheduled": {"url": EVIL, "starts_at": LATER},
+        "expired": {"url": GOOD, "expires_at": (clock.at + timedelta(hours=1)).isoformat(), "expired_url": EVIL},
+    }
+    await shortener.post(URLS, json=fields[state])
+    clock.advance(hours=2)
+    await submit(browser, domain="evil.example")
+    assert "evil.example is blocked, but some links" in text_of(await browser.get(PAGE))
+
+
+@pytest.mark.usefixtures("stopped")
+async def test_only_admins_are_offered_to_disable_all_links_to_a_domain(
+    visitor: httpx.AsyncClient, people: People
+) -> None:
+    await sign_in(visitor, people, Role.EDITOR)
+    text = text_of(await visitor.get("/ui/links/active"))
+    assert "evil.example is blocked." in text and "Disable the existing links" not in text

@@ -1,7 +1,7 @@
 """The page on which admins block domains, so that no new link can lead to them."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime
 from urllib.parse import urlencode
@@ -10,11 +10,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.blocklist.store import BlockedDomain, BlockedDomainStore
+from urlshortener.blocklist.store import BlockedDomainStore
 from urlshortener.errors import InvalidRequest, InvalidUrl, NotFound, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.selection import ACTIVE, DISABLED, LinkFilter
+from urlshortener.links.selection import ACTIVE, DISABLED, EXPIRED, SCHEDULED, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain, normalise_url
 from urlshortener.messages import Message
@@ -28,10 +28,8 @@ from urlshortener.web.public_url import PublicUrl
 
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
-_MAX_CHECKED_DOMAINS = 3  # each needs a search
-_ADDRESS_OR_RANGE = re.compile(
-    r"https?://(?P<address>[0-9.]*[0-9])\.?(?P<mask>/(\d\d?|(\d+\.){3}\d+))?/?", re.IGNORECASE
-)
+_MAX_CHECKED_DOMAINS = 3  # each needs up to three searches
+_ADDRESS_OR_RANGE = re.compile(r"https?://(?P<address>[0-9.]*[0-9])\.?(?P<mask>/(\d\d?|(\d+\.)+\d+))?/?", re.IGNORECASE)
 
 
 class BlockedDomainsPage:
@@ -79,11 +77,13 @@ class BlockedDomainsPage:
     async def _target_of_short_link(self, request: Request, principal: Principal, text: str) -> str:
         """Return where a short URL leads, or an empty string if the text is not the URL of a link.
 
-        Raises NotFound for an unknown code in the form `/code`, which may look like a domain.
+        Raises NotFound for a path without a link, such as `/report.pdf`, which could be mistaken for a domain.
         """
-        code = code_or_text(text, self._public_url.of(request.scope))
-        link = await self._links.find_ignoring_case(principal, code) if code != text else None
-        if link is None and text == f"/{code}":
+        origin, is_path = self._public_url.of(request.scope), text.startswith("/") and not text.startswith("//")
+        url = origin + text if is_path else text
+        code = code_or_text(url, origin)
+        link = await self._links.find_ignoring_case(principal, code) if code != url else None
+        if link is None and is_path:
             raise NotFound(Message("No link has this code."))
         if link is None:
             return ""
@@ -104,6 +104,7 @@ class BlockedDomainsPage:
         listed = await self._store.list(principal, _DOMAINS_ON_A_PAGE + 1, start)
         link_count = await self._count_links(principal, LinkFilter(domain=domain)) if domain else 0
         disabled, was_unblocked = LinkFilter(domain=domain, state=DISABLED), "unblocked" in request.query_params
+        checked = [] if domain or start else [each.domain for each in listed[:_MAX_CHECKED_DOMAINS]]
         return await render(
             "blocked_domains.html",
             domain=domain,
@@ -121,7 +122,7 @@ class BlockedDomainsPage:
             typed=typed if blocking_domain or was_unblocked or not domain else domain,
             errors={"domain": error_message(error)} if error else {},
             listed=listed[:_DOMAINS_ON_A_PAGE],
-            with_active_links=[] if domain or start else await self._find_still_active(principal, listed),
+            with_enabled_links=[each for each in checked if await self._has_enabled_links(principal, each)],
             start=start,
             next_start=start + _DOMAINS_ON_A_PAGE if len(listed) > _DOMAINS_ON_A_PAGE else None,
             domains_in_file=len(self._store.current.in_file),
@@ -129,10 +130,13 @@ class BlockedDomainsPage:
             zone=reader_zone(request),
         )
 
-    async def _find_still_active(self, principal: Principal, listed: Sequence[BlockedDomain]) -> Sequence[str]:
-        """Return the most recently blocked domains that still have active links."""
-        latest = [each.domain for each in listed[:_MAX_CHECKED_DOMAINS]]
-        return [each for each in latest if await self._count_links(principal, LinkFilter(domain=each, state=ACTIVE), 1)]
+    async def _has_enabled_links(self, principal: Principal, domain: str) -> bool:
+        """Expired links count too, because their target after expiry may be on the domain."""
+        for state in (ACTIVE, SCHEDULED, EXPIRED):
+            count = await self._count_links(principal, LinkFilter(domain=domain, state=state), 1)
+            if count != 0:
+                return count is not None  # do not wait for further searches after one has failed
+        return False
 
     async def _count_links(
         self, principal: Principal, selection: LinkFilter, limit: int = _MAX_COUNTED_LINKS
