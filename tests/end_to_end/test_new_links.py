@@ -62,7 +62,7 @@ def test_another_spelling_of_a_campaign_source_is_pointed_out(chromium: Browser,
             expect(page.get_by_text("Other links use “mastodon”.")).to_have_count(count)
 
 
-def test_the_browser_submits_all_parts_of_a_long_table(chromium: Browser, system: System) -> None:
+def test_the_browser_imports_and_deletes_all_parts_of_a_long_table(chromium: Browser, system: System) -> None:
     content = "".join(f"https://example.com/{n}\n" for n in range(2_001)).encode()
     with new_page(chromium) as page:
         sign_in(page, system)
@@ -75,6 +75,9 @@ def test_the_browser_submits_all_parts_of_a_long_table(chromium: Browser, system
         expect(page.get_by_role("heading", name="2,001 links created")).to_be_visible(timeout=60_000)
         page.reload()  # the address is that of the result
         expect(page.get_by_role("heading", name="2,001 links created")).to_be_visible()
+        page.get_by_role("button", name="Delete these links").click()
+        page.get_by_role("button", name="Delete 2,001 links").click()
+        expect(page.get_by_text("Deleted 2,001 links.")).to_be_visible(timeout=60_000)
 
 
 def test_a_campaign_is_added_to_the_target_and_offered_again(chromium: Browser, system: System) -> None:

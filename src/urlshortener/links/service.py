@@ -258,11 +258,11 @@ class LinkService:
         return bool(self._blocked_domains.find(normalise_domain(domain)))
 
     def blocked_domains_of(self, link: Link) -> Sequence[str]:
-        """Return the blocked domains to which a link redirects now or later, or would if it were enabled.
+        """Return the blocked domains to which a link would redirect, now or later, if it were in use.
 
-        If the link leads to a subdomain of a blocked domain, that blocked domain is returned.
+        The link may be disabled or deleted. For a URL on a subdomain, the result has the nearest blocked parent.
         """
-        periods = redirect_periods(dataclasses.replace(link, enabled=True), self._now())
+        periods = redirect_periods(dataclasses.replace(link, enabled=True, deleted_at=None), self._now())
         return sorted({self._blocked_domains.find(domain_of(url)) for _, url in periods} - {""})
 
     def would_reach_blocked_domain(self, link: Link, change: Change) -> bool:

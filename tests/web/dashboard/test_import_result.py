@@ -7,10 +7,11 @@ import pytest
 
 from tests.web.conftest import Links
 from tests.web.dashboard.imports import TABLE, TableForm, check, finish, send
-from tests.web.dashboard.pages import text_of
+from tests.web.dashboard.pages import found, hidden_fields, shorten, text_of
 from urlshortener.links.own_hosts import own_hosts
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
+from urlshortener.web.dashboard.imports import result_page
 
 
 async def test_new_links_can_be_downloaded_and_their_qr_codes_printed(browser: httpx.AsyncClient) -> None:
@@ -56,3 +57,40 @@ async def test_links_are_not_offered_for_copying_if_their_rows_are_unknown_or_fa
         await links.service.create(ADMIN, new, own_hosts((), ()))
     text = text_of(await browser.get(f"/ui/import/{'0' * 16}"))
     assert "2 links created" in text and "Copy all" not in text and "line up" not in text
+
+
+async def import_codes(browser: httpx.AsyncClient, *codes: str) -> str:
+    """Import a link for each code, and return the URL of the result."""
+    page = await check(browser, "\n".join(["url,code", *(f"https://example.com/,{code}" for code in codes)]))
+    return (await send(browser, TableForm(page.text).fields)).headers["Location"]
+
+
+async def test_deleting_an_import_keeps_all_links_that_it_did_not_create(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="old")
+    address = await import_codes(browser, "ant", "old", "bee")
+    await import_codes(browser, "later")
+    assert "Delete 2 links?" in text_of(await browser.post(address, data={}))
+    assert len(await found(browser)) == 4
+
+    page = await browser.post(address, data={"confirmed": "yes"}, follow_redirects=True)
+    assert "Deleted /ant, /bee. Undo" in text_of(page)
+    assert {*await found(browser)} == {"old", "later"}
+
+    repeated = await browser.post(address, data={"confirmed": "yes"}, follow_redirects=True)
+    assert "No links were changed." in text_of(repeated)
+    assert (await browser.post(address, data={})).status_code == 404
+
+
+@pytest.mark.parametrize("total", [4, 5])
+async def test_a_long_import_is_deleted_in_several_steps(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, total: int
+) -> None:
+    monkeypatch.setattr(result_page, "MAX_CHANGED_LINKS", 2)
+    address = await import_codes(browser, *(f"link{number}" for number in range(total)))
+    fields = {"confirmed": "yes"}
+    for count in (2, 4):
+        page = await browser.post(address, data=fields)
+        assert f"Changed so far: {count} links" in text_of(page)
+        fields = hidden_fields(page)
+    assert f"Deleted {total} links." in text_of(await browser.post(address, data=fields, follow_redirects=True))
+    assert await found(browser) == []

@@ -228,6 +228,7 @@ REQUESTS = [
     ("POST", "/ui/change", Role.EDITOR),
     ("GET", "/ui/import", Role.EDITOR),
     ("POST", "/ui/import", Role.EDITOR),
+    ("POST", "/ui/import/0123456789abcdef", Role.EDITOR),
     ("GET", "/ui/export.zip", Role.EDITOR),
     ("GET", "/ui/blocked-domains", Role.ADMIN),
     ("POST", "/ui/blocked-domains", Role.ADMIN),

@@ -5,7 +5,7 @@ import gzip
 import hashlib
 import re
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextvars import ContextVar
 from datetime import UTC, tzinfo
 from functools import cache
@@ -47,7 +47,7 @@ from urlshortener.web.dashboard.labels import (
     value_name,
 )
 from urlshortener.web.dashboard.utm_parameters import parameters_of
-from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
+from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates, translate
 
 _HEADERS = {
     "Cache-Control": "no-store",
@@ -161,6 +161,13 @@ def load_dashboard(language: str) -> None:
 async def render(template: str, *, status: int = 200, **values: Any) -> Response:
     """Render a page. After an error, a form is shown again with status 200, because browsers log error statuses."""
     return html_response(await render_text(template, **values), status)
+
+
+async def show_progress(title: Message, action: str, fields: Sequence[tuple[str, object]], count: int) -> Response:
+    """Show how many links have been changed so far. With JavaScript, the page sends the fields to `action` at once."""
+    response = await render("progress.html", title=translate(title), action=action, fields=fields, count=count)
+    response.headers["HX-Push-Url"] = "false"
+    return response
 
 
 async def ask_to_confirm(

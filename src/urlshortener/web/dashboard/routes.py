@@ -93,6 +93,7 @@ def dashboard_routes(
     groups = GroupPages(links, analytics, clicks)
     changes = ChangePages(links, public_url, lists.show_failed_change, now)
     imports = ImportPages(links, public_url)
+    imported = ImportResultPage(links, analytics, public_url)
     keys = KeyPages(api_keys, public_url, now)
     people_pages = PeoplePages(people, public_url, admits_groups=proxy_auth.admits_groups)
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url, brands=brands)
@@ -141,7 +142,8 @@ def dashboard_routes(
         sign_in.protect(ACCOUNT, account.submit, "POST"),
         sign_in.protect(IMPORT, imports.show_form, role=Role.EDITOR),
         sign_in.protect(IMPORT, imports.submit, "POST", Role.EDITOR),
-        sign_in.protect(IMPORT_RESULT, ImportResultPage(links, analytics, public_url).show, role=Role.EDITOR),
+        sign_in.protect(IMPORT_RESULT, imported.show, role=Role.EDITOR),
+        sign_in.protect(IMPORT_RESULT, imported.delete, "POST", Role.EDITOR),
         sign_in.protect("/ui/qr/{code:path}.{file_type}", pages.show_qr_code),
     ]
     routes = [_with_garbage_collection(with_compression(translated(route))) for route in routes]

@@ -19,7 +19,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity.cursor import YEARS, format_change_cursor, parse_change_cursor
 from urlshortener.web.dashboard.forms import parse_count, read_fields
-from urlshortener.web.dashboard.render import redirect, render
+from urlshortener.web.dashboard.render import redirect, show_progress
 from urlshortener.web.public_url import PublicUrl
 
 UNDO_ROW = f"{ACTIVITY}/undo-row"
@@ -35,6 +35,7 @@ class Progress:
     undone: int
     skipped: int
     review: Sequence[str]  # the codes of the first skipped links
+    blocked_domains: Sequence[str] = ()  # of these links; only set by `read_result`
 
     @classmethod
     def read(cls, fields: Sequence[tuple[str, str]]) -> "Progress":
@@ -71,10 +72,7 @@ class RowUndo:
             return redirect(f"{ACTIVITY}?{urlencode([*request.query_params.multi_items(), *progress.fields])}")
         state = [*((name, form[name]) for name in _RANGE_FIELDS), ("cursor", format_change_cursor(step.next))]
         action = f"{UNDO_ROW}?{request.query_params}"
-        fields_of_next_step = [*state, *progress.fields]
-        response = await render("undo_progress.html", action=action, fields=fields_of_next_step, count=progress.undone)
-        response.headers["HX-Push-Url"] = "false"
-        return response
+        return await show_progress(Message("Undo recent activity"), action, [*state, *progress.fields], progress.undone)
 
 
 async def read_result(links: LinkService, principal: Principal, query: QueryParams) -> Progress | None:
@@ -82,7 +80,9 @@ async def read_result(links: LinkService, principal: Principal, query: QueryPara
     if "undone" not in query:
         return None
     result = Progress.read(query.multi_items())
-    return replace(result, review=sorted(await links.get_many(principal, list(filter(is_link_key, result.review)))))
+    skipped = await links.get_many(principal, list(filter(is_link_key, result.review)))
+    blocked = {domain for link in skipped.values() for domain in links.blocked_domains_of(link)}
+    return replace(result, review=sorted(skipped), blocked_domains=sorted(blocked))
 
 
 def _read_range(form: Mapping[str, str]) -> ChangeRange:

@@ -23,7 +23,7 @@ from urlshortener.web.dashboard.activity.cursor import YEARS, format_change_curs
 from urlshortener.web.dashboard.activity.page import read_name
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import parse_count, read_fields, read_form
-from urlshortener.web.dashboard.render import may_be_forged, reader_zone, redirect, render, undo_url
+from urlshortener.web.dashboard.render import may_be_forged, reader_zone, redirect, render, show_progress, undo_url
 from urlshortener.web.public_url import PublicUrl
 
 SKIP = f"{UNDO}/skip"
@@ -196,9 +196,7 @@ class UndoPage:
         if progress.cursor is None:
             return redirect(f"{_url(scope)}&{urlencode(progress.fields)}")
         count = progress.disabled + progress.undone + progress.incomplete
-        response = await render("undo_progress.html", action=_url(scope), fields=progress.fields, count=count)
-        response.headers["HX-Push-Url"] = "false"
-        return response
+        return await show_progress(Message("Undo recent activity"), _url(scope), progress.fields, count)
 
 
 def _by_outcome(plans: Sequence[UndoPlan]) -> Mapping[_Outcome, Sequence[UndoPlan]]:

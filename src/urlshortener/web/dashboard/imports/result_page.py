@@ -8,6 +8,7 @@ from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import NotFound
+from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
@@ -15,19 +16,21 @@ from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
 from urlshortener.web.csv_export import csv_file
-from urlshortener.web.dashboard import IMPORT
-from urlshortener.web.dashboard.forms import COUNT
+from urlshortener.web.dashboard import HOME, IMPORT
+from urlshortener.web.dashboard.forms import COUNT, parse_count, read_form
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import PART_ROWS
 from urlshortener.web.dashboard.link_counts import ExportedClicks
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, ListView
 from urlshortener.web.dashboard.links.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
-from urlshortener.web.dashboard.render import render
+from urlshortener.web.dashboard.render import ask_to_confirm, count_links, redirect, render, show_progress
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import translate
 
 _SHOWN_LINKS = 100
 _MAX_COPIED_ROWS = 5_000  # including empty ones
 _MAX_NAMED_ROWS = 10
+_NO_LINKS = Message("These links were created more than 30 days ago, or have been deleted.")
 
 
 def result_url(state: ImportState, skipped_rows: Sequence[int] = ()) -> str:
@@ -49,7 +52,7 @@ class ImportResultPage:
         state = ImportState.parse(request.path_params["id"])
         total = await self._links.count_created(principal, state.key_prefix)
         if not total and not state.existing:
-            raise NotFound(Message("These links were created more than 30 days ago, or have been deleted."))
+            raise NotFound(_NO_LINKS)
         origin = self._public_url.of(request.scope)
         if "csv" in request.query_params:
             clicks = ExportedClicks(self._links, self._analytics)
@@ -80,6 +83,38 @@ class ImportResultPage:
             shown=_SHOWN_LINKS,
             max_qr_codes=MAX_QR_CODES,
         )
+
+    async def delete(self, request: Request, principal: Principal) -> Response:
+        """Ask for confirmation, and then delete the links of an import, up to MAX_CHANGED_LINKS with each request.
+
+        Links that existed before the import are kept.
+        """
+        state, form = ImportState.parse(request.path_params["id"]), await read_form(request)
+        if "confirmed" not in form:
+            return await self._confirm_deletion(request, principal, state)
+        earlier = parse_count(form.get("count", "0"))
+        found = await self._links.find_created(principal, state.key_prefix, MAX_CHANGED_LINKS)
+        codes, own_hosts = [link.code for link in found.values()], self._public_url.own_hosts(request.scope)
+        count = earlier + (await self._links.change_many(principal, codes, BulkChange(delete=True), own_hosts)).count
+        if len(codes) == MAX_CHANGED_LINKS:
+            fields = [("confirmed", "yes"), ("count", count)]
+            return await show_progress(Message("Delete the imported links"), request.url.path, fields, count)
+        if 0 < count == len(codes) <= LINKS_ON_A_PAGE:  # the list offers to restore them
+            return redirect(ListView().url_of(HOME, deleted=codes))
+        return redirect(ListView().url_of(HOME, done="delete", count=count))
+
+    async def _confirm_deletion(self, request: Request, principal: Principal, state: ImportState) -> Response:
+        total = await self._links.count_created(principal, state.key_prefix)
+        if not total:
+            raise NotFound(_NO_LINKS)
+        action = translate(Message("Delete %(links)s"), links=count_links(total))
+        consequences = (
+            Message("This deletes only the links that this import has created."),
+            Message("These short links will stop working. You can restore them later."),
+            Message("Their names stay reserved, so new links cannot use them."),
+        )
+        question = translate(Message("%(action)s?"), action=action)
+        return await ask_to_confirm(request.url.path, {}, question, " ".join(map(translate, consequences)), action)
 
     async def _all_created(self, principal: Principal, state: ImportState, total: int) -> Sequence[Link]:
         """Load the links of a table with one query for each thousand rows, so that no query is slow."""
