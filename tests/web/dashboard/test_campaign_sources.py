@@ -13,6 +13,7 @@ from tests.web.dashboard.imports import check
 from tests.web.dashboard.pages import figures, follow, shorten, text_of
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+from urlshortener.web.dashboard.clicks.comparison import MAX_LINKS_WITH_PREVIOUS
 
 
 async def create_clicked_links(
@@ -163,3 +164,30 @@ async def test_control_characters_in_a_source_stay_encoded_in_exports(
     await stats.record([access_event("cat", 1, clock.at)])
     file = await (browser if path.startswith("/ui") else shortener).get(path)
     assert "ü%00%1B%C2%9B," in file.text
+
+
+async def create_last_weeks_clicks(stats: SqliteAnalytics, clock: Clock, *clicks: int) -> None:
+    codes = [f"link{number}" for number, count in enumerate(clicks) for _ in range(count)]
+    at = clock.at - timedelta(days=12)
+    await stats.record([access_event(code, 1_000 + number, at) for number, code in enumerate(codes)])
+
+
+async def test_the_trend_of_a_source_includes_all_its_links(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    clicks = {"utm_source=radio": 25, "utm_source=mail": 20, "utm_source=Mail": 10, "a&utm_source=mail": 0, "a": 1}
+    await create_clicked_links(browser, stats, clock, clicks)
+    await create_last_weeks_clicks(stats, clock, 50, 5, 5, 10, 2)
+    page = await browser.get(follow(await browser.get("/ui/tags/sale?period=7d"), "Show the trend of each source"))
+    assert sources(page) == [("mail", "30"), ("radio", "25"), ("Without a source", "1")]
+    assert all(cells in text_of(page) for cells in ("30 20 +50% radio", "25 50 -50% Without", "1 2 no trend yet"))
+
+
+@pytest.mark.parametrize(("path", "count"), [("/ui/tags/sale", MAX_LINKS_WITH_PREVIOUS + 1), ("/ui/clicks", 2)])
+async def test_trends_of_sources_are_not_offered_if_they_could_leave_out_links(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str, count: int
+) -> None:
+    await create_clicked_links(browser, stats, clock, {f"utm_source={number}": 1 for number in range(count)})
+    await create_last_weeks_clicks(stats, clock, 1)
+    text = text_of(await browser.get(path, params={"period": "7d"}))
+    assert "Show the trend of each link" in text and "Show the trend of each source" not in text

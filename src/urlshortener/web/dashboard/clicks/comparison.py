@@ -22,6 +22,15 @@ _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 
 
 @dataclass(frozen=True, slots=True)
+class Trend:
+    """The clicks by people on several links together, in a period and in the previous one."""
+
+    clicks: int
+    previous: int
+    change: str  # see `format_change`
+
+
+@dataclass(frozen=True, slots=True)
 class Comparison:
     """The clicks by people on some links in a period."""
 
@@ -45,6 +54,12 @@ class Comparison:
     def late_starts(self) -> Collection[str]:
         """The codes of the links that have no trend because their clicks began late in the previous period."""
         return {code for code, counts in self.previous.items() if _starts_late(counts)}
+
+    def trend_of(self, codes: Collection[str]) -> Trend:
+        """Add up the clicks of some of the links. The previous period must be known."""
+        clicks = sum(self.totals[code] for code in codes)
+        previous = [sum(day) for day in zip(*(self.previous[code] for code in codes), strict=True)]
+        return Trend(clicks, sum(previous), format_change(clicks, previous, "day"))
 
     @property
     def scale(self) -> int:

@@ -68,6 +68,7 @@ class Clicks:
     series_start: date | None  # set if the first days of the period are too old for the series
     first_single_day: date | None  # set if `series` contains merged months; show `graph` instead
     can_compare_links: bool  # whether the clicks on each link in the previous period are still stored
+    link_count: int | None  # only for a LinkGroup
 
     @property
     def has_only_months(self) -> bool:
@@ -300,6 +301,7 @@ class ClicksReader:
             first_day if is_shortened else None,
             self._calendar.first_single_day if has_only_months else None,
             before is not None and self._analytics.has_previous_clicks(before),
+            len(subject.codes) if isinstance(subject, LinkGroup) else None,
         )
 
     async def _read_all_time(self, subject: str | LinkGroup) -> AllTime | None:
