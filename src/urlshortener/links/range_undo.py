@@ -5,6 +5,7 @@ Unlike `bulk_undo.py`, it keeps what the same person or key did later, and it ne
 
 from collections import defaultdict
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
@@ -105,13 +106,12 @@ class RangeUndo:
         if _has_old_value(change, link, history):
             return _Result.ALREADY_UNDONE
         others = [each for each in history.changes if each.version > oldest.version and each not in in_range]
-        if any(_conflicts(change, each) for each in others):
-            return _Result.SKIPPED
-        try:
-            return _Result.UNDONE if await self._write(change, link, history) else _Result.SKIPPED
-        except InvalidRequest:  # for example, a second click on "Undo" has just changed the link
-            current = (await self.links.get_many(self.admin, [link.code])).get(link.code)
-            return _Result.ALREADY_UNDONE if current and _has_old_value(change, current, history) else _Result.SKIPPED
+        if not any(_conflicts(change, each) for each in others):
+            with suppress(InvalidRequest):
+                return _Result.UNDONE if await self._write(change, link, history) else _Result.SKIPPED
+        # A concurrent undo, such as a second click on the button, may have changed the link since it was read.
+        current = (await self.links.get_many(self.admin, [link.code])).get(link.code)
+        return _Result.ALREADY_UNDONE if current and _has_old_value(change, current, history) else _Result.SKIPPED
 
     async def _write(self, change: LinkChange, link: Link, history: LinkHistory) -> bool:
         """Write the old value. Return False if the link must be skipped instead."""

@@ -5,6 +5,7 @@ import html
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
+from typing import Any
 
 import httpx
 import pytest
@@ -13,6 +14,7 @@ from tests.web.conftest import Clock, Links
 from tests.web.dashboard.pages import follow, text_of
 from tests.web.dashboard.undo import COLLEAGUE, EVIL, INTRUDER, NO_HOSTS, confirm, create, live_links, preview
 from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import NO_CHANGE, Change
 from urlshortener.principal import ADMIN, Principal
 
@@ -172,7 +174,7 @@ async def test_links_to_a_blocked_domain_are_skipped(
     await create(links, clock, *CODES)
     form = await change_all(browser, links, clock, change)
     links.blocked_domains.in_file = frozenset({"example.com"})
-    assert "Skipped: 5 links." in text_of(await send(browser, form))
+    assert "Skipped: 5 links. example.com is blocked. An undo cannot" in text_of(await send(browser, form))
 
 
 async def test_a_restored_link_is_deleted_again_unless_it_was_edited(
@@ -218,3 +220,19 @@ async def test_sending_the_form_twice_at_once_skips_no_links(
     pages = await asyncio.gather(send(browser, form), send(browser, form))
     assert [page.url.params["skipped"] for page in pages] == ["0", "0"]
     assert await live_links(links, *CODES) == before
+
+
+async def test_an_undo_between_the_reads_of_another_one_does_not_make_it_skip_links(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await create(links, clock, *CODES)
+    form, histories = await change_all(browser, links, clock, DISABLE), links.service.histories
+
+    async def undo_before_reading(*arguments: Any) -> Mapping[str, LinkHistory]:
+        monkeypatch.setattr(links.service, "histories", histories)
+        assert (await send(browser, form)).url.params["undone"] == "5"
+        return await histories(*arguments)
+
+    monkeypatch.setattr(links.service, "histories", undo_before_reading)
+    result = (await send(browser, form)).url.params
+    assert (result["undone"], result["skipped"]) == ("0", "0")
