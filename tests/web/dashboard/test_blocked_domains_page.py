@@ -300,6 +300,15 @@ async def test_the_parent_of_a_blocked_subdomain_is_suggested_but_not_blocked(br
         assert "all its subdomains…" not in (await submit(browser, domain=domain)).text
 
 
+async def test_the_page_says_if_more_links_lead_to_the_parent_domain(browser: httpx.AsyncClient) -> None:
+    notice = "More links lead to this domain or its subdomains."
+    await shorten(browser, "https://login.evil.example/")
+    page = await submit(browser, domain="login.evil.example")
+    assert notice not in text_of(page)
+    await shorten(browser, "https://cdn.evil.example/")
+    assert follow(await browser.get(page.url), notice) == "/ui?domain=evil.example"
+
+
 @pytest.mark.parametrize(
     ("typed", "domain"),
     [
@@ -411,10 +420,12 @@ async def test_visitors_are_warned_about_a_link_that_led_to_a_blocked_domain(
 
 @pytest.mark.usefixtures("stopped")
 async def test_the_pages_offer_to_disable_links_that_are_still_active(browser: httpx.AsyncClient) -> None:
-    await submit(browser, domain="unused.example")
+    for domain in ("unused.example", "shop.evil.example"):  # the warning for its parent covers the subdomain
+        await submit(browser, domain=domain)
     page = await browser.get(PAGE)
     assert re.findall(r"(\S+) is blocked, but some links", text_of(page)) == ["evil.example"]
     assert follow(page, "Disable the existing links…") == f"{PAGE}?domain=evil.example"
+    await submit(browser, unblock="shop.evil.example")
     link = await browser.get("/ui/links/active")
     assert follow(link, "Disable the existing links…") == f"{PAGE}?domain=evil.example"  # not only its subdomain
     await change(browser, action="disable", code=["active", "expired"])

@@ -104,12 +104,16 @@ class BlockedDomainsPage:
         listed = await self._store.list(principal, _DOMAINS_ON_A_PAGE + 1, start)
         link_count = await self._count_links(principal, LinkFilter(domain=domain)) if domain else 0
         disabled, was_unblocked = LinkFilter(domain=domain, state=DISABLED), "unblocked" in request.query_params
-        checked = [] if domain or start else [each.domain for each in listed[:_MAX_CHECKED_DOMAINS]]
+        latest = [] if domain or start else [each.domain for each in listed[:_MAX_CHECKED_DOMAINS]]
+        checked = [each for each in latest if not any(each.endswith(f".{other}") for other in latest)]
+        parent = _parent_of(domain) if blocking_domain and not self._store.current.find(_parent_of(domain)) else ""
+        parent_count = await self._count_links(principal, LinkFilter(domain=parent)) if parent else None
         return await render(
             "blocked_domains.html",
             domain=domain,
             blocking_domain=blocking_domain,
-            parent=_parent_of(domain) if not self._store.current.find(_parent_of(domain)) else "",
+            parent=parent,
+            parent_has_other_links=parent_count is not None and link_count is not None and parent_count > link_count,
             is_in_file=blocking_domain in self._store.current.in_file,
             blocked_subdomains=sorted(
                 each for each in self._store.current.in_database or () if each.endswith(f".{domain}")
