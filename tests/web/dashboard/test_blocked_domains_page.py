@@ -428,23 +428,35 @@ async def test_the_pages_offer_to_disable_links_that_are_still_active(browser: h
     await submit(browser, unblock="shop.evil.example")
     link = await browser.get("/ui/links/active")
     assert follow(link, "Disable the existing links…") == f"{PAGE}?domain=evil.example"  # not only its subdomain
-    await change(browser, action="disable", code=["active", "expired"])
+    await change(browser, action="disable", code="active")
     for path in (PAGE, "/ui/links/active"):
         assert "Disable the existing links" not in (await browser.get(path)).text
 
 
-@pytest.mark.parametrize("state", ["scheduled", "expired"])
-async def test_the_warning_includes_links_that_are_neither_active_nor_disabled(
-    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, clock: Clock, state: str
+@pytest.mark.parametrize(
+    ("fields", "has_expired", "has_warning"),
+    [
+        ({"url": EVIL}, False, True),
+        ({"url": EVIL, "starts_at": LATER}, False, True),
+        ({"url": GOOD, "expired_url": EVIL}, True, True),
+        ({"url": EVIL, "expired_url": GOOD}, True, False),
+        ({"url": EVIL}, True, False),
+    ],
+)
+async def test_the_page_warns_of_links_that_redirect_to_a_blocked_domain_now_or_later(
+    browser: httpx.AsyncClient,
+    shortener: httpx.AsyncClient,
+    clock: Clock,
+    fields: dict[str, str],
+    *,
+    has_expired: bool,
+    has_warning: bool,
 ) -> None:
-    fields = {
-        "scheduled": {"url": EVIL, "starts_at": LATER},
-        "expired": {"url": GOOD, "expires_at": (clock.at + timedelta(hours=1)).isoformat(), "expired_url": EVIL},
-    }
-    await shortener.post(URLS, json=fields[state])
+    end = (clock.at + timedelta(hours=1)).isoformat() if has_expired else None
+    assert (await shortener.post(URLS, json={**fields, "expires_at": end})).status_code == 201
     clock.advance(hours=2)
     await submit(browser, domain="evil.example")
-    assert "evil.example is blocked, but some links" in text_of(await browser.get(PAGE))
+    assert ("evil.example is blocked, but some links" in text_of(await browser.get(PAGE))) == has_warning
 
 
 @pytest.mark.usefixtures("stopped")

@@ -180,7 +180,7 @@ async def test_the_trend_of_a_source_includes_all_its_links(
     await create_last_weeks_clicks(stats, clock, 50, 5, 5, 10, 2)
     page = await browser.get(follow(await browser.get("/ui/tags/sale?period=7d"), "Show the trend of each source"))
     assert sources(page) == [("mail", "30"), ("radio", "25"), ("Without a source", "1")]
-    assert all(cells in text_of(page) for cells in ("30 20 +50% radio", "25 50 -50% Without", "1 2 no trend yet"))
+    assert all(cells in text_of(page) for cells in ("30 20 +50% radio", "25 50 -50% Without", "1 2 –"))
 
 
 @pytest.mark.parametrize(("path", "count"), [("/ui/tags/sale", MAX_LINKS_WITH_PREVIOUS + 1), ("/ui/clicks", 2)])
@@ -191,3 +191,13 @@ async def test_trends_of_sources_are_not_offered_if_they_could_leave_out_links(
     await create_last_weeks_clicks(stats, clock, 1)
     text = text_of(await browser.get(path, params={"period": "7d"}))
     assert "Show the trend of each link" in text and "Show the trend of each source" not in text
+
+
+async def test_a_single_source_has_no_table_of_trends(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_source=mail": 1, "a&utm_source=mail": 1})
+    await create_last_weeks_clicks(stats, clock, 1)
+    page = await browser.get("/ui/tags/sale?period=7d")
+    assert "Show the trend of each source" not in text_of(page)
+    assert "Campaign source" not in text_of(await browser.get(follow(page, "Show the trend of each link")))

@@ -74,7 +74,7 @@ async def test_a_long_table_is_created_in_parts_and_stops_at_an_error(browser: h
 
 async def test_a_long_table_can_be_imported_twice(browser: httpx.AsyncClient) -> None:
     table = "url,code\n" + "".join(f"example.com/{number},link-{number}\n" for number in range(1_001))
-    for result in ("1,001 links created", "0 links created 1,001 links already existed"):
+    for result in ("1,001 links created", "No new links 1,001 links already existed"):
         progress = await send(browser, TableForm((await check(browser, table)).text).fields)
         address = (await send(browser, TableForm(progress.text).fields)).headers["Location"]
         assert result in text_of(await browser.get(address))

@@ -1,6 +1,9 @@
 """The page with the links that an import has created."""
 
 import re
+import sqlite3
+from contextlib import closing
+from pathlib import Path
 
 import httpx
 import pytest
@@ -79,6 +82,7 @@ async def test_deleting_an_import_keeps_all_links_that_it_did_not_create(browser
     repeated = await browser.post(address, data={"confirmed": "yes"}, follow_redirects=True)
     assert "No links were changed." in text_of(repeated)
     assert (await browser.post(address, data={})).status_code == 404
+    assert "No new links" in text_of(await browser.get(address))
 
 
 @pytest.mark.parametrize("total", [4, 5])
@@ -94,3 +98,21 @@ async def test_a_long_import_is_deleted_in_several_steps(
         fields = hidden_fields(page)
     assert f"Deleted {total} links." in text_of(await browser.post(address, data=fields, follow_redirects=True))
     assert await found(browser) == []
+
+
+async def test_the_url_after_a_deletion_names_at_most_one_page_of_links(browser: httpx.AsyncClient) -> None:
+    address = await import_codes(browser, *(f"link{number}" for number in range(26)))
+    assert (await browser.post(address, data={"confirmed": "yes"})).headers["Location"] == "/ui?done=delete&count=26"
+
+
+async def test_a_row_with_invalid_data_does_not_end_a_deletion_early(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(result_page, "MAX_CHANGED_LINKS", 2)
+    address = await import_codes(browser, "ant", "bee", "cat", "dog")
+    with closing(sqlite3.connect(tmp_path / "links.db")) as database, database:
+        database.execute("UPDATE links SET target = ? WHERE code = 'ant'", ["https://example.com/\r\nX: y"])
+    page = await browser.post(address, data={"confirmed": "yes"})
+    for _ in range(2):
+        page = await browser.post(address, data=hidden_fields(page), follow_redirects=True)
+    assert "Deleted 3 links." in text_of(page)

@@ -177,6 +177,19 @@ async def test_links_to_a_blocked_domain_are_skipped(
     assert "Skipped: 5 links. example.com is blocked. An undo cannot" in text_of(await send(browser, form))
 
 
+async def test_a_blocked_domain_is_not_named_as_the_reason_for_skipping_a_tag(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES)
+    form = await change_all(browser, links, clock, BulkChange(add_tags=("b",)))
+    for change in (BulkChange(remove_tags=("b",)), BulkChange(add_tags=("b",))):
+        clock.advance(minutes=1)
+        await links.service.change_many(COLLEAGUE, CODES[:1], change, NO_HOSTS)
+    links.blocked_domains.in_file = frozenset({"example.com"})
+    text = text_of(await send(browser, form))
+    assert "Skipped: 1 link." in text and "example.com is blocked" not in text
+
+
 async def test_a_restored_link_is_deleted_again_unless_it_was_edited(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:

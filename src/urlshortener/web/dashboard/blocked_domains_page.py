@@ -29,6 +29,7 @@ from urlshortener.web.public_url import PublicUrl
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
 _MAX_CHECKED_DOMAINS = 3  # each needs up to three searches
+_MAX_CHECKED_LINKS = 100
 _ADDRESS_OR_RANGE = re.compile(r"https?://(?P<address>[0-9.]*[0-9])\.?(?P<mask>/(\d\d?|(\d+\.)+\d+))?/?", re.IGNORECASE)
 
 
@@ -126,7 +127,7 @@ class BlockedDomainsPage:
             typed=typed if blocking_domain or was_unblocked or not domain else domain,
             errors={"domain": error_message(error)} if error else {},
             listed=listed[:_DOMAINS_ON_A_PAGE],
-            with_enabled_links=[each for each in checked if await self._has_enabled_links(principal, each)],
+            with_redirects=[each for each in checked if await self._has_redirects_to(principal, each)],
             start=start,
             next_start=start + _DOMAINS_ON_A_PAGE if len(listed) > _DOMAINS_ON_A_PAGE else None,
             domains_in_file=len(self._store.current.in_file),
@@ -134,12 +135,15 @@ class BlockedDomainsPage:
             zone=reader_zone(request),
         )
 
-    async def _has_enabled_links(self, principal: Principal, domain: str) -> bool:
-        """Expired links count too, because their target after expiry may be on the domain."""
-        for state in (ACTIVE, SCHEDULED, EXPIRED):
-            count = await self._count_links(principal, LinkFilter(domain=domain, state=state), 1)
-            if count != 0:
-                return count is not None  # do not wait for further searches after one has failed
+    async def _has_redirects_to(self, principal: Principal, domain: str) -> bool:
+        """Return whether a link may redirect to a blocked domain, now or later. False if that cannot be checked."""
+        with suppress(Unavailable):
+            for state in (ACTIVE, SCHEDULED):
+                if await self._links.count(principal, LinkFilter(domain=domain, state=state), 1):
+                    return True
+            # An expired link only counts if its target after expiry is blocked.
+            page = await self._links.list(principal, _MAX_CHECKED_LINKS, None, LinkFilter(domain=domain, state=EXPIRED))
+            return page.next is not None or any(map(self._links.blocked_domains_of, page.links))
         return False
 
     async def _count_links(

@@ -25,6 +25,7 @@ from urlshortener.web.public_url import PublicUrl
 UNDO_ROW = f"{ACTIVITY}/undo-row"
 
 _RANGE_FIELDS = "author", "field", "since", "until"
+_FIELDS_THAT_STOP_A_LINK = "enabled", "deleted_at", "expires_at"  # a blocked domain can prevent their undo
 _MAX_LISTED_LINKS = 10
 
 
@@ -69,7 +70,8 @@ class RowUndo:
         step = await undo.step(parse_change_cursor(form.get("cursor", "")))
         progress = progress.after(step)
         if step.next is None:
-            return redirect(f"{ACTIVITY}?{urlencode([*request.query_params.multi_items(), *progress.fields])}")
+            result = [*progress.fields, ("field", form["field"])]
+            return redirect(f"{ACTIVITY}?{urlencode([*request.query_params.multi_items(), *result])}")
         state = [*((name, form[name]) for name in _RANGE_FIELDS), ("cursor", format_change_cursor(step.next))]
         action = f"{UNDO_ROW}?{request.query_params}"
         return await show_progress(Message("Undo recent activity"), action, [*state, *progress.fields], progress.undone)
@@ -81,7 +83,8 @@ async def read_result(links: LinkService, principal: Principal, query: QueryPara
         return None
     result = Progress.read(query.multi_items())
     skipped = await links.get_many(principal, list(filter(is_link_key, result.review)))
-    blocked = {domain for link in skipped.values() for domain in links.blocked_domains_of(link)}
+    checked = skipped.values() if query.get("field") in _FIELDS_THAT_STOP_A_LINK else ()
+    blocked = {domain for link in checked for domain in links.blocked_domains_of(link)}
     return replace(result, review=sorted(skipped), blocked_domains=sorted(blocked))
 
 

@@ -1,6 +1,7 @@
 """The page with the links that an import has created."""
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from urllib.parse import urlencode
 
 from starlette.requests import Request
@@ -93,10 +94,14 @@ class ImportResultPage:
         if "confirmed" not in form:
             return await self._confirm_deletion(request, principal, state)
         earlier = parse_count(form.get("count", "0"))
-        found = await self._links.find_created(principal, state.key_prefix, MAX_CHANGED_LINKS)
-        codes, own_hosts = [link.code for link in found.values()], self._public_url.own_hosts(request.scope)
+        find_next = partial(self._links.find_created, principal, state.key_prefix, MAX_CHANGED_LINKS)
+        codes, own_hosts = (
+            [link.code for link in (await find_next()).values()],
+            self._public_url.own_hosts(request.scope),
+        )
         count = earlier + (await self._links.change_many(principal, codes, BulkChange(delete=True), own_hosts)).count
-        if len(codes) == MAX_CHANGED_LINKS:
+        # A batch can be short without being the last, because rows with invalid data are left out.
+        if codes and (len(codes) == MAX_CHANGED_LINKS or await find_next()):
             fields = [("confirmed", "yes"), ("count", count)]
             return await show_progress(Message("Delete the imported links"), request.url.path, fields, count)
         if 0 < count == len(codes) <= LINKS_ON_A_PAGE:  # the list offers to restore them
@@ -109,7 +114,7 @@ class ImportResultPage:
             raise NotFound(_NO_LINKS)
         action = translate(Message("Delete %(links)s"), links=count_links(total))
         consequences = (
-            Message("This deletes only the links that this import has created."),
+            Message("This deletes only the links that this import created."),
             Message("These short links will stop working. You can restore them later."),
             Message("Their names stay reserved, so new links cannot use them."),
         )
