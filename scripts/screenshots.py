@@ -78,6 +78,7 @@ PAGES = {
     "links": "/ui",
     "search": "/ui?q=webinar",
     "filters": "/ui?state=active&sort=clicks",
+    "domain": "/ui?domain=acme.com",
     "no-match": "/ui?q=giraffe",
     "link": "/ui/links/pricing",
     "link-explained": "/ui/links/pricing?why=1",
@@ -93,6 +94,11 @@ PAGES = {
     "visitor-410": "/survey",
     "visitor-preview": "/pricing+",
 }
+_TABLE = """url,code,title,tags
+acme.com/menu,menu,Lunch menu,print
+acme.com/prices,pricing,Prices,
+acme.com/contact,,Contact,
+"""
 _LOADED_IN_PARTS = ("tags", "qr-codes")
 _IN_README = "links", "link"
 _WINDOWS = {"wide": (1280, 800), "narrow": (360, 740)}
@@ -162,13 +168,23 @@ def take_screenshots(browser: Browser, url: str, folder: Path, language: str) ->
                 if name in _IN_README and (window, scheme, language) == ("wide", "light", "en"):
                     page.screenshot(path=ROOT / "docs" / "pictures" / f"{name}.png")
                 _save_whole_page(page, folder / f"{name}-{window}-{scheme}.png")
-                page.set_viewport_size({"width": width, "height": height})
+            _preview_import(page)
+            _save_whole_page(page, folder / f"import-preview-{window}-{scheme}.png")
+
+
+def _preview_import(page: Page) -> None:
+    page.goto("/ui/import")
+    page.fill("#table", _TABLE)
+    page.locator("form:has(#table) button").last.click()
+    page.wait_for_selector(".cells")
 
 
 def _save_whole_page(page: Page, path: Path) -> None:
     """Enlarge the window to the size of the page. With `full_page`, sticky bars would be in the middle of it."""
+    window = page.evaluate("({ width: innerWidth, height: innerHeight })")
     page.set_viewport_size(page.evaluate("({ width: innerWidth, height: document.documentElement.scrollHeight })"))
     page.screenshot(path=path)
+    page.set_viewport_size(window)
 
 
 def main() -> None:
