@@ -13,7 +13,7 @@ from enum import Enum, auto
 from urlshortener.errors import InvalidRequest
 from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkChange, LinkHistory
-from urlshortener.links.link import NO_CHANGE, Link, added_redirects
+from urlshortener.links.link import NO_CHANGE, Change, Link, added_redirects
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import SEARCHED_CHANGES, find_earlier_urls, is_undone, plan_reversal
 from urlshortener.links.service import LinkService
@@ -27,6 +27,13 @@ class _Result(Enum):
     UNDONE = auto()
     ALREADY_UNDONE = auto()
     SKIPPED = auto()
+
+
+class _Blocked(Exception):
+    """The undo would make a link redirect to blocked domains."""
+
+    def __init__(self, domains: Sequence[str]) -> None:
+        self.domains = domains
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,11 +59,13 @@ class ChangeRange:
 class RangeStep:
     """The codes of the links in one step, except those that already had their old value.
 
-    `next` is the cursor of the next step, or None after the last one.
+    `blocked_domains` are the domains because of which links were skipped. `next` is the cursor of the next step, or
+    None after the last one.
     """
 
     undone: Sequence[str]
     skipped: Sequence[str]
+    blocked_domains: Sequence[str]
     next: ChangeCursor | None
 
 
@@ -84,12 +93,17 @@ class RangeUndo:
         links = await self.links.get_many(self.admin, newest)
         histories = await self.links.histories(self.admin, newest, SEARCHED_CHANGES)
         results = defaultdict[_Result, list[str]](list)
+        blocked_domains = set[str]()
         for entry in newest.values():
             link, history = links.get(entry.code), histories.get(entry.code)
             if link and history and self._is_newest(entry, history):  # otherwise, it was purged or in an earlier step
-                results[await self._try_undo(link, history)].append(entry.code)
+                try:
+                    results[await self._try_undo(link, history)].append(entry.code)
+                except _Blocked as blocked:
+                    results[_Result.SKIPPED].append(entry.code)
+                    blocked_domains.update(blocked.domains)
         cursor = found[_CHANGES_PER_STEP - 1].cursor if len(found) > _CHANGES_PER_STEP else None
-        return RangeStep(results[_Result.UNDONE], results[_Result.SKIPPED], cursor)
+        return RangeStep(results[_Result.UNDONE], results[_Result.SKIPPED], sorted(blocked_domains), cursor)
 
     def _is_newest(self, entry: ActivityEntry, history: LinkHistory) -> bool:
         return not any(
@@ -97,7 +111,7 @@ class RangeUndo:
         )
 
     async def _try_undo(self, link: Link, history: LinkHistory) -> _Result:
-        """Restore the value that the field had before the range."""
+        """Restore the value that the field had before the range. Raises _Blocked."""
         if history.next is not None and history.changes[-1].changed_at >= self.change_range.since:
             return _Result.SKIPPED  # too many changes to know that value
         field, in_range = self.change_range.field, list(filter(self.change_range.includes, history.changes))
@@ -114,20 +128,26 @@ class RangeUndo:
         return _Result.ALREADY_UNDONE if current and _has_old_value(change, current, history) else _Result.SKIPPED
 
     async def _write(self, change: LinkChange, link: Link, history: LinkHistory) -> bool:
-        """Write the old value. Return False if the link must be skipped instead."""
+        """Write the old value. Return False if the link must be skipped instead. Raises _Blocked."""
         if self.change_range.field != "deleted_at":
             undo = plan_reversal(change, link, history, self.now).change
             if undo == NO_CHANGE or self._may_reactivate_hijack(link, replace(link, **undo.values), history):
                 return False
+            if not link.is_deleted:
+                self._check_domains(link, undo)
             await self.links.update(self.admin, link.code, undo, self.own_hosts, version=link.version)
         elif link.is_deleted:
-            is_blocked = self.links.would_reach_blocked_domain(link, NO_CHANGE)
-            if is_blocked or self._may_reactivate_hijack(link, replace(link, deleted_at=None), history):
+            self._check_domains(link, NO_CHANGE)
+            if self._may_reactivate_hijack(link, replace(link, deleted_at=None), history):
                 return False
             await self.links.restore(self.admin, link.code, NO_CHANGE, self.own_hosts, version=link.version)
         else:  # this fails if somebody has edited the link since it was restored
             await self.links.delete(self.admin, link.code, version=change.version)
         return True
+
+    def _check_domains(self, link: Link, undo: Change) -> None:
+        if self.links.would_reach_blocked_domain(link, undo):
+            raise _Blocked(self.links.blocked_domains_of(replace(link, **undo.values)))
 
     def _may_reactivate_hijack(self, before: Link, after: Link, history: LinkHistory) -> bool:
         if self.change_range.author == self.admin.name or not added_redirects(before, after, self.now):

@@ -440,6 +440,7 @@ async def test_the_pages_offer_to_disable_links_that_are_still_active(browser: h
         ({"url": EVIL, "starts_at": LATER}, False, True),
         ({"url": GOOD, "expired_url": EVIL}, True, True),
         ({"url": EVIL, "expired_url": GOOD}, True, False),
+        ({"url": EVIL, "expired_url": "https://other.example/"}, True, False),
         ({"url": EVIL}, True, False),
     ],
 )
@@ -455,8 +456,19 @@ async def test_the_page_warns_of_links_that_redirect_to_a_blocked_domain_now_or_
     end = (clock.at + timedelta(hours=1)).isoformat() if has_expired else None
     assert (await shortener.post(URLS, json={**fields, "expires_at": end})).status_code == 201
     clock.advance(hours=2)
-    await submit(browser, domain="evil.example")
+    for domain in ("evil.example", "other.example"):
+        await submit(browser, domain=domain)
     assert ("evil.example is blocked, but some links" in text_of(await browser.get(PAGE))) == has_warning
+
+
+async def test_the_page_warns_if_there_are_too_many_expired_links_to_check(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, clock: Clock
+) -> None:
+    item = {"url": EVIL, "expires_at": (clock.at + timedelta(hours=1)).isoformat()}
+    await shortener.post(f"{URLS}/bulk", json={"items": [item] * 101})
+    clock.advance(hours=2)
+    await submit(browser, domain="evil.example")
+    assert "evil.example is blocked, but some links" in text_of(await browser.get(PAGE))
 
 
 @pytest.mark.usefixtures("stopped")

@@ -180,7 +180,7 @@ async def test_the_trend_of_a_source_includes_all_its_links(
     await create_last_weeks_clicks(stats, clock, 50, 5, 5, 10, 2)
     page = await browser.get(follow(await browser.get("/ui/tags/sale?period=7d"), "Show the trend of each source"))
     assert sources(page) == [("mail", "30"), ("radio", "25"), ("Without a source", "1")]
-    assert all(cells in text_of(page) for cells in ("30 20 +50% radio", "25 50 -50% Without", "1 2 –"))
+    assert "mail30 20 +50% radio25 50 -50% Without a source1 2 –" in text_of(page)
 
 
 @pytest.mark.parametrize(("path", "count"), [("/ui/tags/sale", MAX_LINKS_WITH_PREVIOUS + 1), ("/ui/clicks", 2)])

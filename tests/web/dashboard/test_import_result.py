@@ -1,4 +1,4 @@
-"""The page with the links that an import has created."""
+"""The page with the links that an import created."""
 
 import re
 import sqlite3

@@ -4,7 +4,7 @@ import asyncio
 import html
 import re
 from collections.abc import Mapping
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import httpx
@@ -177,17 +177,52 @@ async def test_links_to_a_blocked_domain_are_skipped(
     assert "Skipped: 5 links. example.com is blocked. An undo cannot" in text_of(await send(browser, form))
 
 
-async def test_a_blocked_domain_is_not_named_as_the_reason_for_skipping_a_tag(
+async def test_links_that_have_expired_are_not_extended_to_a_blocked_domain(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
     await create(links, clock, *CODES)
-    form = await change_all(browser, links, clock, BulkChange(add_tags=("b",)))
-    for change in (BulkChange(remove_tags=("b",)), BulkChange(add_tags=("b",))):
+    form = await change_all(browser, links, clock, BulkChange(expires_at=clock.at + timedelta(minutes=2)))
+    links.blocked_domains.in_file = frozenset({"example.com"})
+    assert "Skipped: 5 links. example.com is blocked. An undo cannot" in text_of(await send(browser, form))
+
+
+async def test_a_blocked_domain_from_an_earlier_step_is_named(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES)
+    url, fields = await change_all(browser, links, clock, DISABLE)
+    links.blocked_domains.in_file = frozenset({"evil.example"})
+    page = await send(browser, (url, {**fields, "skipped": ["1"], "blocked": ["evil.example"]}))
+    assert "Skipped: 1 link. evil.example is blocked." in text_of(page)
+
+
+@pytest.mark.parametrize("text", ["example.com", "Call 555 0100", ""])
+async def test_a_url_cannot_claim_that_a_domain_is_blocked(browser: httpx.AsyncClient, text: str) -> None:
+    page = text_of(await browser.get("/ui/activity", params={"undone": 0, "skipped": 1, "blocked": text}))
+    assert "Skipped: 1 link." in page and "is blocked" not in page
+
+
+@pytest.mark.parametrize(
+    ("change", "opposite"),
+    [
+        (BulkChange(add_tags=("b",)), BulkChange(remove_tags=("b",))),
+        (BulkChange(enabled=True), DISABLE),
+        (DISABLE, BulkChange(enabled=True)),
+    ],
+)
+async def test_a_blocked_domain_is_not_named_if_a_later_change_is_the_reason(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, change: BulkChange, opposite: BulkChange
+) -> None:
+    await create(links, clock, *CODES)
+    await links.service.change_many(COLLEAGUE, CODES, opposite, NO_HOSTS)
+    clock.advance(minutes=10)
+    form = await change_all(browser, links, clock, change)
+    for later in (opposite, change):
         clock.advance(minutes=1)
-        await links.service.change_many(COLLEAGUE, CODES[:1], change, NO_HOSTS)
+        await links.service.change_many(COLLEAGUE, CODES, later, NO_HOSTS)
     links.blocked_domains.in_file = frozenset({"example.com"})
     text = text_of(await send(browser, form))
-    assert "Skipped: 1 link." in text and "example.com is blocked" not in text
+    assert "Skipped: 5 links." in text and "example.com is blocked" not in text
 
 
 async def test_a_restored_link_is_deleted_again_unless_it_was_edited(

@@ -136,14 +136,17 @@ class BlockedDomainsPage:
         )
 
     async def _has_redirects_to(self, principal: Principal, domain: str) -> bool:
-        """Return whether a link may redirect to a blocked domain, now or later. False if that cannot be checked."""
+        """Return whether a link may redirect to this blocked domain, now or later. False if that cannot be checked."""
         with suppress(Unavailable):
             for state in (ACTIVE, SCHEDULED):
                 if await self._links.count(principal, LinkFilter(domain=domain, state=state), 1):
                     return True
-            # An expired link only counts if its target after expiry is blocked.
+            # An expired link only counts if its target after expiry is on the domain.
             page = await self._links.list(principal, _MAX_CHECKED_LINKS, None, LinkFilter(domain=domain, state=EXPIRED))
-            return page.next is not None or any(map(self._links.blocked_domains_of, page.links))
+            if page.next is not None:
+                return True  # too many to check; an unnecessary warning is better than a missing one
+            reached = {each for link in page.links for each in self._links.blocked_domains_of(link)}
+            return any(each == domain or each.endswith(f".{domain}") for each in reached)
         return False
 
     async def _count_links(

@@ -10,7 +10,7 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.errors import InvalidBody
+from urlshortener.errors import InvalidBody, InvalidUrl
 from urlshortener.link_key import is_link_key
 from urlshortener.links.range_undo import ChangeRange, RangeStep, RangeUndo
 from urlshortener.links.service import LinkService
@@ -25,8 +25,8 @@ from urlshortener.web.public_url import PublicUrl
 UNDO_ROW = f"{ACTIVITY}/undo-row"
 
 _RANGE_FIELDS = "author", "field", "since", "until"
-_FIELDS_THAT_STOP_A_LINK = "enabled", "deleted_at", "expires_at"  # a blocked domain can prevent their undo
 _MAX_LISTED_LINKS = 10
+_MAX_LISTED_DOMAINS = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,21 +36,28 @@ class Progress:
     undone: int
     skipped: int
     review: Sequence[str]  # the codes of the first skipped links
-    blocked_domains: Sequence[str] = ()  # of these links; only set by `read_result`
+    blocked_domains: Sequence[str]  # the first domains because of which links were skipped
 
     @classmethod
     def read(cls, fields: Sequence[tuple[str, str]]) -> "Progress":
         """Read the fields of a form or a query. Raises InvalidBody."""
         undone, skipped = (parse_count(dict(fields).get(name, "0")) for name in ("undone", "skipped"))
-        return cls(undone, skipped, [code for name, code in fields if name == "review"][:_MAX_LISTED_LINKS])
+        review, blocked = ([value for name, value in fields if name == key] for key in ("review", "blocked"))
+        return cls(undone, skipped, review[:_MAX_LISTED_LINKS], blocked[:_MAX_LISTED_DOMAINS])
 
     def after(self, step: RangeStep) -> "Progress":
         review = [*self.review, *step.skipped][:_MAX_LISTED_LINKS]
-        return Progress(self.undone + len(step.undone), self.skipped + len(step.skipped), review)
+        blocked = sorted({*self.blocked_domains, *step.blocked_domains})[:_MAX_LISTED_DOMAINS]
+        return Progress(self.undone + len(step.undone), self.skipped + len(step.skipped), review, blocked)
 
     @property
     def fields(self) -> Sequence[tuple[str, object]]:
-        return [("undone", self.undone), ("skipped", self.skipped), *(("review", code) for code in self.review)]
+        return [
+            ("undone", self.undone),
+            ("skipped", self.skipped),
+            *(("review", code) for code in self.review),
+            *(("blocked", domain) for domain in self.blocked_domains),
+        ]
 
 
 class RowUndo:
@@ -70,22 +77,29 @@ class RowUndo:
         step = await undo.step(parse_change_cursor(form.get("cursor", "")))
         progress = progress.after(step)
         if step.next is None:
-            result = [*progress.fields, ("field", form["field"])]
-            return redirect(f"{ACTIVITY}?{urlencode([*request.query_params.multi_items(), *result])}")
+            return redirect(f"{ACTIVITY}?{urlencode([*request.query_params.multi_items(), *progress.fields])}")
         state = [*((name, form[name]) for name in _RANGE_FIELDS), ("cursor", format_change_cursor(step.next))]
         action = f"{UNDO_ROW}?{request.query_params}"
         return await show_progress(Message("Undo recent activity"), action, [*state, *progress.fields], progress.undone)
 
 
 async def read_result(links: LinkService, principal: Principal, query: QueryParams) -> Progress | None:
-    """Return the result that RowUndo has added to the URL of "Activity". Codes without a link are left out."""
+    """Return the result that RowUndo has added to the URL of "Activity".
+
+    Anybody can write such a URL, so codes without a link and domains that are not blocked are left out.
+    """
     if "undone" not in query:
         return None
     result = Progress.read(query.multi_items())
     skipped = await links.get_many(principal, list(filter(is_link_key, result.review)))
-    checked = skipped.values() if query.get("field") in _FIELDS_THAT_STOP_A_LINK else ()
-    blocked = {domain for link in checked for domain in links.blocked_domains_of(link)}
-    return replace(result, review=sorted(skipped), blocked_domains=sorted(blocked))
+    blocked = [domain for domain in result.blocked_domains if _is_blocked(links, domain)]
+    return replace(result, review=sorted(skipped), blocked_domains=blocked)
+
+
+def _is_blocked(links: LinkService, text: str) -> bool:
+    with suppress(InvalidUrl):
+        return links.is_blocked(text)
+    return False
 
 
 def _read_range(form: Mapping[str, str]) -> ChangeRange:

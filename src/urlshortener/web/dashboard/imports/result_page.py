@@ -1,4 +1,4 @@
-"""The page with the links that an import has created."""
+"""The page with the links that an import created."""
 
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -95,10 +95,8 @@ class ImportResultPage:
             return await self._confirm_deletion(request, principal, state)
         earlier = parse_count(form.get("count", "0"))
         find_next = partial(self._links.find_created, principal, state.key_prefix, MAX_CHANGED_LINKS)
-        codes, own_hosts = (
-            [link.code for link in (await find_next()).values()],
-            self._public_url.own_hosts(request.scope),
-        )
+        codes = [link.code for link in (await find_next()).values()]
+        own_hosts = self._public_url.own_hosts(request.scope)
         count = earlier + (await self._links.change_many(principal, codes, BulkChange(delete=True), own_hosts)).count
         # A batch can be short without being the last, because rows with invalid data are left out.
         if codes and (len(codes) == MAX_CHANGED_LINKS or await find_next()):
