@@ -35,7 +35,7 @@ def _file(path: Path, *, is_folder: bool) -> Path:
     """Return the path of the new backup. If it cannot be used, `back_up` reports the error."""
     if not is_folder and not os.path.isdir(path):  # noqa: PTH112  # unlike Path, os.path ignores all errors
         return path
-    # If backups begin in the same second, their names are ahead of the clock. The new one must sort after them.
+    # Backups that begin in the same second get timestamps in the future. The new one must sort after them.
     now = utc_now()
     next_minute = (now + seconds * _SECOND for seconds in range(60))
     time = max((time for time in next_minute if _exists(path, time)), default=now)

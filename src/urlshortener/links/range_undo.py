@@ -59,8 +59,8 @@ class ChangeRange:
 class RangeStep:
     """The codes of the links in one step, except those that already had their old value.
 
-    `blocked_domains` are the domains because of which links were skipped. `next` is the cursor of the next step, or
-    None after the last one.
+    `blocked_domains` are the domains that caused links to be skipped. `next` is the cursor of the next step, or None
+    after the last one.
     """
 
     undone: Sequence[str]

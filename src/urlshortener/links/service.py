@@ -258,9 +258,9 @@ class LinkService:
         return bool(self._blocked_domains.find(normalise_domain(domain)))
 
     def blocked_domains_of(self, link: Link) -> Sequence[str]:
-        """Return the blocked domains to which a link would redirect, now or later, if it were in use.
+        """Return the blocked domains to which a link would redirect, now or later, if it were enabled and not deleted.
 
-        The link may be disabled or deleted. For a URL on a subdomain, the result has the nearest blocked parent.
+        For a URL on a subdomain, the result has the nearest blocked parent.
         """
         periods = redirect_periods(dataclasses.replace(link, enabled=True, deleted_at=None), self._now())
         return sorted({self._blocked_domains.find(domain_of(url)) for _, url in periods} - {""})

@@ -472,7 +472,7 @@ async def test_the_page_warns_if_there_are_too_many_expired_links_to_check(
 
 
 @pytest.mark.usefixtures("stopped")
-async def test_only_admins_are_offered_to_disable_all_links_to_a_domain(
+async def test_only_admins_see_the_option_to_disable_all_links_to_a_domain(
     visitor: httpx.AsyncClient, people: People
 ) -> None:
     await sign_in(visitor, people, Role.EDITOR)

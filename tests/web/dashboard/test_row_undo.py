@@ -167,21 +167,12 @@ async def test_a_target_that_the_author_has_set_is_activated_only_if_that_was_th
     assert [(await shortener.head(path)).status_code for path in ("/link0", "/link1")] == [307, status]
 
 
-@pytest.mark.parametrize("change", [DISABLE, DELETE])
+@pytest.mark.parametrize("change", [DISABLE, DELETE, BulkChange(expires_at=Clock().at + timedelta(minutes=2))])
 async def test_links_to_a_blocked_domain_are_skipped(
     browser: httpx.AsyncClient, links: Links, clock: Clock, change: BulkChange
 ) -> None:
     await create(links, clock, *CODES)
     form = await change_all(browser, links, clock, change)
-    links.blocked_domains.in_file = frozenset({"example.com"})
-    assert "Skipped: 5 links. example.com is blocked. An undo cannot" in text_of(await send(browser, form))
-
-
-async def test_links_that_have_expired_are_not_extended_to_a_blocked_domain(
-    browser: httpx.AsyncClient, links: Links, clock: Clock
-) -> None:
-    await create(links, clock, *CODES)
-    form = await change_all(browser, links, clock, BulkChange(expires_at=clock.at + timedelta(minutes=2)))
     links.blocked_domains.in_file = frozenset({"example.com"})
     assert "Skipped: 5 links. example.com is blocked. An undo cannot" in text_of(await send(browser, form))
 

@@ -1,7 +1,7 @@
 """The page on which admins block domains, so that no new link can lead to them."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from urllib.parse import urlencode
@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
-from urlshortener.blocklist.store import BlockedDomainStore
+from urlshortener.blocklist.store import BlockedDomain, BlockedDomainStore
 from urlshortener.errors import InvalidRequest, InvalidUrl, NotFound, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
 from urlshortener.links.own_hosts import OwnHosts
@@ -29,7 +29,7 @@ from urlshortener.web.public_url import PublicUrl
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
 _MAX_CHECKED_DOMAINS = 3  # each needs up to three searches
-_MAX_CHECKED_LINKS = 100
+_MAX_CHECKED_LINKS = 100  # expired links of each domain
 _ADDRESS_OR_RANGE = re.compile(r"https?://(?P<address>[0-9.]*[0-9])\.?(?P<mask>/(\d\d?|(\d+\.)+\d+))?/?", re.IGNORECASE)
 
 
@@ -105,8 +105,6 @@ class BlockedDomainsPage:
         listed = await self._store.list(principal, _DOMAINS_ON_A_PAGE + 1, start)
         link_count = await self._count_links(principal, LinkFilter(domain=domain)) if domain else 0
         disabled, was_unblocked = LinkFilter(domain=domain, state=DISABLED), "unblocked" in request.query_params
-        latest = [] if domain or start else [each.domain for each in listed[:_MAX_CHECKED_DOMAINS]]
-        checked = [each for each in latest if not any(each.endswith(f".{other}") for other in latest)]
         parent = _parent_of(domain) if blocking_domain and not self._store.current.find(_parent_of(domain)) else ""
         parent_count = await self._count_links(principal, LinkFilter(domain=parent)) if parent else None
         return await render(
@@ -127,13 +125,19 @@ class BlockedDomainsPage:
             typed=typed if blocking_domain or was_unblocked or not domain else domain,
             errors={"domain": error_message(error)} if error else {},
             listed=listed[:_DOMAINS_ON_A_PAGE],
-            with_redirects=[each for each in checked if await self._has_redirects_to(principal, each)],
+            with_redirects=[] if domain or start else await self._find_with_redirects(principal, listed),
             start=start,
             next_start=start + _DOMAINS_ON_A_PAGE if len(listed) > _DOMAINS_ON_A_PAGE else None,
             domains_in_file=len(self._store.current.in_file),
             reload_seconds=RELOAD_SECONDS,
             zone=reader_zone(request),
         )
+
+    async def _find_with_redirects(self, principal: Principal, listed: Sequence[BlockedDomain]) -> Sequence[str]:
+        """Return the most recently blocked domains that links may still redirect to. A parent covers its subdomains."""
+        latest = [each.domain for each in listed[:_MAX_CHECKED_DOMAINS]]
+        parents = [each for each in latest if not any(each.endswith(f".{other}") for other in latest)]
+        return [each for each in parents if await self._has_redirects_to(principal, each)]
 
     async def _has_redirects_to(self, principal: Principal, domain: str) -> bool:
         """Return whether a link may redirect to this blocked domain, now or later. False if that cannot be checked."""

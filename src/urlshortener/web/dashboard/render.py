@@ -47,7 +47,7 @@ from urlshortener.web.dashboard.labels import (
     value_name,
 )
 from urlshortener.web.dashboard.utm_parameters import parameters_of
-from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates, translate
+from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
 _HEADERS = {
     "Cache-Control": "no-store",
@@ -163,9 +163,11 @@ async def render(template: str, *, status: int = 200, **values: Any) -> Response
     return html_response(await render_text(template, **values), status)
 
 
-async def show_progress(title: Message, action: str, fields: Sequence[tuple[str, object]], count: int) -> Response:
+async def show_progress(
+    title: str, action: str, fields: Sequence[tuple[str, object]], count: int, total: int | None = None
+) -> Response:
     """Show how many links have been changed so far. With JavaScript, the page sends the fields to `action` at once."""
-    response = await render("progress.html", title=translate(title), action=action, fields=fields, count=count)
+    response = await render("progress.html", title=title, action=action, fields=fields, count=count, total=total)
     response.headers["HX-Push-Url"] = "false"
     return response
 

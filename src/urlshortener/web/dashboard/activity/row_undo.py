@@ -21,6 +21,7 @@ from urlshortener.web.dashboard.activity.cursor import YEARS, format_change_curs
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import redirect, show_progress
 from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.translation import translate
 
 UNDO_ROW = f"{ACTIVITY}/undo-row"
 
@@ -36,7 +37,7 @@ class Progress:
     undone: int
     skipped: int
     review: Sequence[str]  # the codes of the first skipped links
-    blocked_domains: Sequence[str]  # the first domains because of which links were skipped
+    blocked_domains: Sequence[str]  # the first domains that caused links to be skipped
 
     @classmethod
     def read(cls, fields: Sequence[tuple[str, str]]) -> "Progress":
@@ -80,7 +81,8 @@ class RowUndo:
             return redirect(f"{ACTIVITY}?{urlencode([*request.query_params.multi_items(), *progress.fields])}")
         state = [*((name, form[name]) for name in _RANGE_FIELDS), ("cursor", format_change_cursor(step.next))]
         action = f"{UNDO_ROW}?{request.query_params}"
-        return await show_progress(Message("Undo recent activity"), action, [*state, *progress.fields], progress.undone)
+        title = translate(Message("Undo recent activity"))
+        return await show_progress(title, action, [*state, *progress.fields], progress.undone)
 
 
 async def read_result(links: LinkService, principal: Principal, query: QueryParams) -> Progress | None:

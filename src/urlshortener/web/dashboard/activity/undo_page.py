@@ -25,6 +25,7 @@ from urlshortener.web.dashboard.change_descriptions import count_that_fit, descr
 from urlshortener.web.dashboard.forms import parse_count, read_fields, read_form
 from urlshortener.web.dashboard.render import may_be_forged, reader_zone, redirect, render, show_progress, undo_url
 from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.translation import translate
 
 SKIP = f"{UNDO}/skip"
 
@@ -196,7 +197,8 @@ class UndoPage:
         if progress.cursor is None:
             return redirect(f"{_url(scope)}&{urlencode(progress.fields)}")
         count = progress.disabled + progress.undone + progress.incomplete
-        return await show_progress(Message("Undo recent activity"), _url(scope), progress.fields, count)
+        title = translate(Message("Undo recent activity"))
+        return await show_progress(title, _url(scope), progress.fields, count)
 
 
 def _by_outcome(plans: Sequence[UndoPlan]) -> Mapping[_Outcome, Sequence[UndoPlan]]:

@@ -101,7 +101,7 @@ class ImportResultPage:
         # A batch can be short without being the last, because rows with invalid data are left out.
         if codes and (len(codes) == MAX_CHANGED_LINKS or await find_next()):
             fields = [("confirmed", "yes"), ("count", count)]
-            return await show_progress(Message("Delete the imported links"), request.url.path, fields, count)
+            return await show_progress(translate(Message("Delete the imported links")), request.url.path, fields, count)
         if 0 < count == len(codes) <= LINKS_ON_A_PAGE:  # the list offers to restore them
             return redirect(ListView().url_of(HOME, deleted=codes))
         return redirect(ListView().url_of(HOME, done="delete", count=count))

@@ -30,7 +30,15 @@ from urlshortener.web.dashboard.link_form import error_message, read_end, with_s
 from urlshortener.web.dashboard.links.list_undo import Undo, apply_undo, find_undo
 from urlshortener.web.dashboard.links.list_view import STATES, ListView
 from urlshortener.web.dashboard.links.target_form import is_confirmed, read_target_change, show_target_form
-from urlshortener.web.dashboard.render import count_links, is_scripted, reader_zone, redirect, render, tag_url
+from urlshortener.web.dashboard.render import (
+    count_links,
+    is_scripted,
+    reader_zone,
+    redirect,
+    render,
+    show_progress,
+    tag_url,
+)
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
@@ -286,7 +294,8 @@ class ChangePages:
         if changed.next is None:
             return await self._finish(principal, view, form, count)
         total = max(parse_count(form["total"]), count)
-        return await _progress(view, form, total=total, count=count, cursor=format_cursor(changed.next))
+        fields = [*_next_step_fields(form, total).items(), ("count", count), ("cursor", format_cursor(changed.next))]
+        return await show_progress(_title(view, form, total), view.url_of("/ui/change"), fields, count, total)
 
     async def _finish(self, principal: Principal, view: ListView, form: Mapping[str, str], count: int) -> Response:
         """Redirect after the last step. If the links have lost a tag, rename or delete the tag itself first."""
@@ -306,8 +315,18 @@ class ChangePages:
         if form["action"] == "disable" and not view.state:
             already_disabled = await self._links.count(principal, dataclasses.replace(view.selection, state=DISABLED))
         examples = await self._links.list(principal, _MAX_EXAMPLES, None, _without_new_links(view, form))
-        values = {"back_url": back_url, "merges_tags": merges_tags, "already_disabled": already_disabled}
-        response = await _step("confirm_change.html", view, form, total, {}, examples=examples.links, **values)
+        response = await render(
+            "confirm_change.html",
+            title=_title(view, form, total),
+            fields=_next_step_fields(form, total),
+            total=total,
+            view=view,
+            states=STATES,
+            examples=examples.links,
+            back_url=back_url,
+            merges_tags=merges_tags,
+            already_disabled=already_disabled,
+        )
         response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
         return response
 
@@ -391,22 +410,14 @@ def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
     return dataclasses.replace(view.selection, created_before=min(end, view.selection.created_before or end))
 
 
-async def _progress(view: ListView, form: Mapping[str, str], *, total: int, count: int, cursor: str) -> Response:
-    """Show how many links are changed. With JavaScript, the page submits its form at once to continue."""
-    response = await _step("change_progress.html", view, form, total, {"count": str(count), "cursor": cursor})
-    response.headers["HX-Push-Url"] = "false"
-    return response
+def _title(view: ListView, form: Mapping[str, str], total: int) -> str:
+    """Describe the change in the reader's language."""
+    names = {"end": _day(form.get("end", "")), "old_tag": view.tag, "links": count_links(total)}
+    return translate(_ACTIONS[form["action"]][0], **_next_step_fields(form, total) | names)
 
 
-async def _step(
-    template: str, view: ListView, form: Mapping[str, str], total: int, state: Mapping[str, str], **values: Any
-) -> Response:
-    """Show a page whose form contains the fields for the next step."""
-    fields = {name: form.get(name, "") for name in _FIELDS_OF_A_STEP}
-    names = fields | {"end": _day(fields["end"]), "old_tag": view.tag, "links": count_links(total)}
-    title = translate(_ACTIONS[form["action"]][0], **names)
-    fields |= {"all": "yes", "total": str(total), **state}
-    return await render(template, title=title, fields=fields, total=total, view=view, states=STATES, **values)
+def _next_step_fields(form: Mapping[str, str], total: int) -> dict[str, str]:
+    return {name: form.get(name, "") for name in _FIELDS_OF_A_STEP} | {"all": "yes", "total": str(total)}
 
 
 def _finished(
