@@ -54,17 +54,22 @@ class BlockedDomains:
         A link that is being restored is then returned as disabled, so that its target can be corrected. Otherwise,
         InvalidUrl is raised. Raises StoreUnavailable like `check`.
         """
-        for field, url in added_redirects(before, after, now).items():
-            if self._is_blocked(url):
-                if before.is_deleted:
-                    return replace(after, enabled=False)
-                detail = Message(
-                    "/%(code)s would lead to the blocked domain %(domain)s. This request changed nothing.",
-                    code=after.code,
-                    domain=domain_of(url),
-                )
-                raise InvalidUrl(detail, "url" if field == "target" else field)
-        return after
+        added = self.added_urls(before, after, now)
+        if not added:
+            return after
+        if before.is_deleted:
+            return replace(after, enabled=False)
+        field, url = next(iter(added.items()))
+        detail = Message(
+            "/%(code)s would lead to the blocked domain %(domain)s. This request changed nothing.",
+            code=after.code,
+            domain=domain_of(url),
+        )
+        raise InvalidUrl(detail, "url" if field == "target" else field)
+
+    def added_urls(self, before: Link, after: Link, now: datetime) -> dict[str, str]:
+        """Return the URLs of `added_redirects` whose domain is blocked. Raises StoreUnavailable like `check`."""
+        return {field: url for field, url in added_redirects(before, after, now).items() if self._is_blocked(url)}
 
     def blocked_urls(self, link: Link) -> dict[str, str]:
         """Return the URLs of a link whose domain is blocked, by field. Raises StoreUnavailable like `check`."""

@@ -279,7 +279,9 @@ class BulkUndo:
 
     def _is_refused(self, plan: UndoPlan, own_hosts: OwnHosts) -> bool:
         change = Change(**plan.values)
-        return not self._links.is_valid(change, own_hosts) or self._links.would_reach_blocked_domain(plan.link, change)
+        if not self._links.is_valid(change, own_hosts):
+            return True
+        return bool(self._links.blocked_domains_added_by(plan.link, change))
 
     async def apply(self, scope: UndoScope, step: UndoStep, own_hosts: OwnHosts) -> Sequence[UndoPlan]:
         """Change the links of a step. Return the plans of those that need a review.

@@ -131,10 +131,10 @@ class RangeUndo:
         """Write the old value. Return False if the link must be skipped instead. Raises _Blocked."""
         if self.change_range.field != "deleted_at":
             undo = plan_reversal(change, link, history, self.now).change
-            if undo == NO_CHANGE or self._may_reactivate_hijack(link, replace(link, **undo.values), history):
-                return False
             if not link.is_deleted:
                 self._check_domains(link, undo)
+            if undo == NO_CHANGE or self._may_reactivate_hijack(link, replace(link, **undo.values), history):
+                return False
             await self.links.update(self.admin, link.code, undo, self.own_hosts, version=link.version)
         elif link.is_deleted:
             self._check_domains(link, NO_CHANGE)
@@ -146,8 +146,8 @@ class RangeUndo:
         return True
 
     def _check_domains(self, link: Link, undo: Change) -> None:
-        if self.links.would_reach_blocked_domain(link, undo):
-            raise _Blocked(self.links.blocked_domains_of(replace(link, **undo.values)))
+        if domains := self.links.blocked_domains_added_by(link, undo):
+            raise _Blocked(domains)
 
     def _may_reactivate_hijack(self, before: Link, after: Link, history: LinkHistory) -> bool:
         if self.change_range.author == self.admin.name or not added_redirects(before, after, self.now):

@@ -16,7 +16,6 @@ from urlshortener.errors import (
     Gone,
     InvalidBody,
     InvalidRequest,
-    InvalidUrl,
     LinkChanged,
     LinkExists,
     NotFound,
@@ -253,9 +252,9 @@ class LinkService:
             return False
         return True
 
-    def is_blocked(self, domain: str) -> bool:
-        """Return whether new links to a domain are rejected. Raises InvalidUrl if it is not a domain."""
-        return bool(self._blocked_domains.find(normalise_domain(domain)))
+    def find_blocked_domain(self, domain: str) -> str:
+        """Return the domain if it is blocked, or else its nearest blocked parent, or "". Raises InvalidUrl."""
+        return self._blocked_domains.find(normalise_domain(domain))
 
     def blocked_domains_of(self, link: Link) -> Sequence[str]:
         """Return the blocked domains to which a link would redirect, now or later, if it were enabled and not deleted.
@@ -265,13 +264,11 @@ class LinkService:
         periods = redirect_periods(dataclasses.replace(link, enabled=True, deleted_at=None), self._now())
         return sorted({self._blocked_domains.find(domain_of(url)) for _, url in periods} - {""})
 
-    def would_reach_blocked_domain(self, link: Link, change: Change) -> bool:
-        """Return whether a link would lead to a blocked domain again if it were changed and, if needed, restored."""
+    def blocked_domains_added_by(self, link: Link, change: Change) -> Sequence[str]:
+        """Return the blocked domains to which a link would lead again if it were changed and, if needed, restored."""
         changed = dataclasses.replace(link, **change.values, deleted_at=None)
-        try:
-            return self._blocked_domains.enforce(link, changed, self._now()) != changed
-        except InvalidUrl:
-            return True
+        urls = self._blocked_domains.added_urls(link, changed, self._now())
+        return sorted({self._blocked_domains.find(domain_of(url)) for url in urls.values()})
 
     async def delete(self, principal: Principal, code: str, *, version: int | None = None) -> None:
         """Delete a link. Its code is never reused. Raises NotFound."""
@@ -305,7 +302,7 @@ class LinkService:
         current = await self._find_including_deleted(principal, code)
         _check_new_order(current, change)
         # Treat the link as deleted: another request may delete it between this check and the write.
-        if current and self.would_reach_blocked_domain(dataclasses.replace(current, deleted_at=now), change):
+        if current and self.blocked_domains_added_by(dataclasses.replace(current, deleted_at=now), change):
             change = dataclasses.replace(change, enabled=False)
         if is_link_key(code):
             link = await self._writer.restore(

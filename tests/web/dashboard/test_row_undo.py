@@ -193,6 +193,38 @@ async def test_a_url_cannot_claim_that_a_domain_is_blocked(browser: httpx.AsyncC
     assert "Skipped: 1 link." in page and "is blocked" not in page
 
 
+async def test_a_url_cannot_add_text_to_a_blocked_domain(browser: httpx.AsyncClient, links: Links) -> None:
+    links.blocked_domains.in_file = frozenset({"evil.example"})
+    query = {"undone": "0", "skipped": "1", "blocked": ["call-555-0100.evil.example", "evil.example"]}
+    assert "Skipped: 1 link. evil.example is blocked." in text_of(await browser.get("/ui/activity", params=query))
+
+
+@pytest.mark.parametrize("change", [DISABLE, DELETE])
+async def test_the_blocked_domain_of_a_hijacked_link_is_named(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, change: BulkChange
+) -> None:
+    await create(links, clock, *CODES)
+    for code in CODES:
+        await links.service.update(INTRUDER, code, Change(target=EVIL), NO_HOSTS)
+    clock.advance(minutes=10)
+    form = await change_all(browser, links, clock, change)
+    links.blocked_domains.in_file = frozenset({"evil.example"})
+    assert "Skipped: 5 links. evil.example is blocked." in text_of(await send(browser, form))
+
+
+async def test_a_blocked_domain_that_a_link_reaches_without_the_undo_is_not_named(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES)
+    expiry = Change(expires_at=clock.at + timedelta(days=9), expired_url="https://after.example/")
+    for code in CODES:
+        await links.service.update(COLLEAGUE, code, expiry, NO_HOSTS)
+    clock.advance(minutes=10)
+    form = await change_all(browser, links, clock, BulkChange(expires_at=clock.at + timedelta(days=1)))
+    links.blocked_domains.in_file = frozenset({"example.com", "after.example"})
+    assert "Skipped: 5 links. example.com is blocked." in text_of(await send(browser, form))
+
+
 @pytest.mark.parametrize(
     ("change", "opposite"),
     [

@@ -136,8 +136,8 @@ class BlockedDomainsPage:
     async def _find_with_redirects(self, principal: Principal, listed: Sequence[BlockedDomain]) -> Sequence[str]:
         """Return the most recently blocked domains that links may still redirect to. A parent covers its subdomains."""
         latest = [each.domain for each in listed[:_MAX_CHECKED_DOMAINS]]
-        parents = [each for each in latest if not any(each.endswith(f".{other}") for other in latest)]
-        return [each for each in parents if await self._has_redirects_to(principal, each)]
+        checked = [each for each in latest if not any(each.endswith(f".{other}") for other in latest)]
+        return [each for each in checked if await self._has_redirects_to(principal, each)]
 
     async def _has_redirects_to(self, principal: Principal, domain: str) -> bool:
         """Return whether a link may redirect to this blocked domain, now or later. False if that cannot be checked."""

@@ -37,7 +37,7 @@ class Progress:
     undone: int
     skipped: int
     review: Sequence[str]  # the codes of the first skipped links
-    blocked_domains: Sequence[str]  # the first domains that caused links to be skipped
+    blocked_domains: Sequence[str]  # some of the domains that caused links to be skipped
 
     @classmethod
     def read(cls, fields: Sequence[tuple[str, str]]) -> "Progress":
@@ -88,20 +88,20 @@ class RowUndo:
 async def read_result(links: LinkService, principal: Principal, query: QueryParams) -> Progress | None:
     """Return the result that RowUndo has added to the URL of "Activity".
 
-    Anybody can write such a URL, so codes without a link and domains that are not blocked are left out.
+    Anybody can write such a URL, so only existing codes and the entries of the blocklist are returned.
     """
     if "undone" not in query:
         return None
     result = Progress.read(query.multi_items())
     skipped = await links.get_many(principal, list(filter(is_link_key, result.review)))
-    blocked = [domain for domain in result.blocked_domains if _is_blocked(links, domain)]
-    return replace(result, review=sorted(skipped), blocked_domains=blocked)
+    blocked = {_find_blocked_domain(links, text) for text in result.blocked_domains} - {""}
+    return replace(result, review=sorted(skipped), blocked_domains=sorted(blocked))
 
 
-def _is_blocked(links: LinkService, text: str) -> bool:
+def _find_blocked_domain(links: LinkService, text: str) -> str:
     with suppress(InvalidUrl):
-        return links.is_blocked(text)
-    return False
+        return links.find_blocked_domain(text)
+    return ""
 
 
 def _read_range(form: Mapping[str, str]) -> ChangeRange:

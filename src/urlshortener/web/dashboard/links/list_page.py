@@ -279,7 +279,7 @@ class ListPages:
             new_tag_name=view.tag and not page.links and await self._links.tags.find_new_name(principal, view.tag),
             deleted_code=deleted_code,
             creators=creators,
-            is_domain_blocked=view.domain and self._links.is_blocked(view.domain),
+            is_domain_blocked=view.domain and self._links.find_blocked_domain(view.domain),
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
