@@ -69,6 +69,40 @@ async def test_a_value_in_a_breakdown_links_to_the_graph_of_its_clicks(
     assert 'href="/ui/links/cat?period=30d" aria-label="Remove the filter Germany"' in filtered.text
 
 
+@pytest.fixture
+async def german_clicks(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
+    """Clicks from Germany on `cat`: 5 today, 30 yesterday, 9 a week ago, and 20 twelve days ago. Also one other."""
+    await shorten(browser, "https://example.com/", code="cat")
+    times = [clock.at - timedelta(days=age) for age in [0] * 5 + [1] * 30 + [7] * 9 + [12] * 20]
+    await stats.record([access_event("cat", n, at, ip_address=GERMAN) for n, at in enumerate(times)])
+    await stats.record([access_event("cat", len(times), times[-1], ip_address=LOCAL)])
+
+
+@pytest.mark.usefixtures("german_clicks")
+@pytest.mark.parametrize(
+    ("period", "expected"),
+    [
+        ("period=7d", {"Clicks by people": "35", "Without today": "30 +50%", "Previous period": "20"}),
+        ("from=2026-11-16&to=2026-11-22", {"Clicks by people": "39 +95%", "Previous period": "20"}),
+        ("period=today", {"Clicks by people": "5"}),
+    ],
+)
+async def test_a_filtered_page_compares_only_whole_days(
+    browser: httpx.AsyncClient, period: str, expected: dict[str, str]
+) -> None:
+    page = await browser.get(f"/ui/links/cat?country=DE&{period}")
+    assert figures(page) == expected
+    assert ('class="previous"' in page.text) == ("Previous period" in expected)
+
+
+@pytest.mark.usefixtures("german_clicks")
+async def test_a_filtered_page_and_its_download_name_the_compared_days(browser: httpx.AsyncClient) -> None:
+    text = text_of(await browser.get("/ui/links/cat?country=DE&period=7d"))
+    assert "Previous period: Nov 10 – 15, 2026" in text and "the comparison leaves out today" in text
+    rows = (await browser.get("/ui/links/cat?country=DE&period=7d&csv=clicks")).text.splitlines()
+    assert rows[-2:] == ["2026-11-22,30,0,2026-11-15", "2026-11-23,5,,"]
+
+
 async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", n, clock.at - timedelta(days=n // 20)) for n in range(44)])
@@ -84,7 +118,7 @@ async def test_the_previous_period_is_drawn_only_if_its_first_half_has_clicks(
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", n, clock.at - timedelta(days=days_ago)) for n in range(30)])
-    page = await browser.get("/ui/links/cat?period=7d")
+    page = await browser.get("/ui/links/cat?period=7d&why=1")
     assert ('class="previous"' in page.text) == is_drawn
     assert ("is not drawn, because its clicks began on Nov 14." in text_of(page)) != is_drawn
 

@@ -76,7 +76,7 @@ def _graph_rows(clicks: Clicks, zone: tzinfo) -> Sequence[dict[str, object]]:
         rows[position]["previous_clicks"] = count
         if clicks.before and interval == "day":
             rows[position]["previous_day"] = clicks.before.start + position * _DAY
-    if previous and not clicks.has_ended:
+    if previous and not (clicks.has_ended or clicks.compares_without_today):
         current = series.position_at(clicks.read_at)
         rows[current]["note"] = f"Partial: both periods are counted up to {clicks.read_at.astimezone(zone):%H:%M %Z}."
     return rows

@@ -64,6 +64,7 @@ class Clicks:
     attribution: Attribution | None
     total: int  # the clicks in the series, and those that are too old for it
     has_ended: bool  # whether the period is over
+    is_filtered: bool
     read_at: datetime
     series_start: date | None  # set if the first days of the period are too old for the series
     first_single_day: date | None  # set if `series` contains merged months; show `graph` instead
@@ -84,8 +85,18 @@ class Clicks:
         return None if self.series.previous is None else sum(self.series.previous)
 
     @property
+    def compares_without_today(self) -> bool:
+        """Whether today is left out of the comparison with the previous period, because a filter needs whole days."""
+        return self.is_filtered and not self.has_ended and self.series.previous is not None
+
+    @property
+    def compared_total(self) -> int:
+        """The clicks that are compared with `previous_total`."""
+        return self.total - self.series.buckets[-1][1] if self.compares_without_today else self.total
+
+    @property
     def change(self) -> str:
-        return format_change(self.total, self.series.previous, self.interval)
+        return format_change(self.compared_total, self.series.previous, self.interval)
 
     @property
     def late_start(self) -> str:
@@ -227,6 +238,9 @@ class ClicksReader:
         if view.zone and before and isinstance(subject, LinkGroup):
             age = self._calendar.today - before.start
             before = before if subject.can_read_quarter_hours_quickly(age.days) else None
+        if view.value and before and not self._has_ended(view, period):
+            # Filtered clicks are only stored by day, so a day that has not ended cannot be compared.
+            before = _first_days(before, (self._calendar.today - period.start).days)
         try:
             async with asyncio.timeout(_MAX_SECONDS):
                 return await self._read(view, subject, period, before)
@@ -297,6 +311,7 @@ class ClicksReader:
             None if view.zone else self._locations.attribution,
             _total_of(breakdown, view.value) if is_shortened else sum(count for _, count in series.buckets),
             self._has_ended(view, period),
+            view.value is not None,
             self._calendar.now(),
             first_day if is_shortened else None,
             self._calendar.first_single_day if has_only_months else None,
@@ -369,8 +384,6 @@ class ClicksReader:
             return Series([])
         if view.value is None:
             return await self._analytics.people_series(subject, interval, period, before=before, zone=view.zone)
-        # Filtered clicks are only stored by day, so a day that has not ended cannot be compared.
-        before = before if self._has_ended(view, period) else None
         return await self._analytics.value_series(subject, *view.value, period, before=before)
 
     def _has_ended(self, view: View, period: Period) -> bool:
@@ -411,6 +424,10 @@ def _month_before(month: Period, *, has_ended: bool) -> Period:
     """Return the previous month. If `month` has not ended, return at most as many days as it has."""
     start = (month.start - _DAY).replace(day=1)
     return Period(start, month.start if has_ended else min(month.start, start + (month.end - month.start)))
+
+
+def _first_days(period: Period, days: int) -> Period | None:
+    return Period(period.start, min(period.end, period.start + days * _DAY)) if days else None
 
 
 def format_period(period: Period) -> str:
