@@ -18,6 +18,7 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from urlshortener.accounts.history import AccountChange, Action, record
 from urlshortener.accounts.last_uses import LastUses
 from urlshortener.clock import limit_time
+from urlshortener.accounts.people import cancel_invitations
 from urlshortener.database.base import Database, RowRefused, columns_of
 from urlshortener.database.schema import api_keys
 from urlshortener.errors import InvalidBody, StoreUnavailable
@@ -148,12 +149,13 @@ class ApiKeys:
                 account = KEY_NAME_PREFIX + name
                 change = AccountChange(self._now(), principal.name, Action.ROLE_CHANGED, account, role, principal.space)
                 await record(connection, self._database, change)
+                await cancel_invitations(connection, change)
             return await _read_keys(connection, select(*columns_of(ApiKey, api_keys)).where(is_selected))
 
         return next(iter(await self._database.write(work)), None)
 
     async def revoke(self, principal: Principal, id_: UUID) -> bool:
-        """Revoke a key of the principal's space. It stops working within a second.
+        """Revoke a key of the principal's space. It stops working within a second, and so do its unused invitations.
 
         Return False if there is no such key. Raises Forbidden.
         """
@@ -167,6 +169,7 @@ class ApiKeys:
                 account = KEY_NAME_PREFIX + name
                 change = AccountChange(now, principal.name, Action.KEY_REVOKED, account, space=principal.space)
                 await record(connection, self._database, change)
+                await cancel_invitations(connection, change)
             return name is not None
 
         return await self._database.write(work)

@@ -19,6 +19,7 @@ _MAX_REVOKED_KEYS = 1_000
 class Credentials:
     """The accounts and valid keys with which somebody can still make changes."""
 
+    name: str
     people: Sequence[Person]
     keys: Sequence[ApiKey]  # with this name
     changed_accounts: Sequence[tuple[str, datetime]] | None
@@ -46,6 +47,7 @@ class CredentialFinder:
         except StoreUnavailable:  # an intruder must not be able to prevent an undo by making many changes
             changed = None
         return Credentials(
+            name,
             [person for person in people if person.email == name],
             [key for key in keys if key.principal_name == name and key.is_valid(self._now())],
             changed,

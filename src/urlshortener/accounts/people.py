@@ -14,7 +14,7 @@ from urlshortener.accounts.history import AccountChange, Action, record
 from urlshortener.accounts.passwords import hash_password, is_correct
 from urlshortener.accounts.sessions import VerifiedPassword, digest_of, new_token
 from urlshortener.database.base import Database, fetch_all
-from urlshortener.database.schema import memberships, people, sessions
+from urlshortener.database.schema import account_changes, memberships, people, sessions
 from urlshortener.errors import Forbidden, InvalidBody, NotFound
 from urlshortener.messages import Message
 from urlshortener.principal import FIRST_SPACE, Principal, Role
@@ -215,7 +215,10 @@ class People:
         return {row.person_id: row.used_at for row in rows}
 
     async def change_role(self, principal: Principal, id_: UUID, role: Role) -> Person:
-        """Change a person's role, also for their current sessions. Return the person. Raises Forbidden or NotFound."""
+        """Change a person's role, also for their current sessions. Return the person. Raises Forbidden or NotFound.
+
+        A former admin's unused invitations are cancelled.
+        """
         _require_admin(principal)
         statement = update(memberships).where(memberships.c.person_id == id_, memberships.c.space == FIRST_SPACE)
         statement = statement.where(memberships.c.role != role.value).values(role=role.value)
@@ -226,6 +229,7 @@ class People:
             if is_changed:
                 change = AccountChange(self._now(), principal.name, Action.ROLE_CHANGED, members[0].email, role)
                 await record(connection, self._database, change)
+                await cancel_invitations(connection, change)
             return members
 
         found = await self._database.write(work)
@@ -234,9 +238,9 @@ class People:
         return found[0]
 
     async def remove(self, principal: Principal, id_: UUID) -> None:
-        """Remove a person, if they are a member, and end their sessions. Raises Forbidden.
+        """Remove a person, if they are a member. End their sessions, and cancel the invitations that they created.
 
-        Their memberships in other spaces are kept.
+        Their memberships in other spaces are kept. Raises Forbidden.
         """
         _require_admin(principal)
         membership = (memberships.c.person_id == id_, memberships.c.space == FIRST_SPACE)
@@ -249,6 +253,7 @@ class People:
                 await record(connection, self._database, change)
                 await connection.execute(delete(sessions).where(sessions.c.person_id == id_))
                 await connection.execute(delete(people).where(people.c.id == id_, ~is_member_elsewhere))
+                await cancel_invitations(connection, change)
 
         await self._database.write(work)
 
@@ -261,6 +266,24 @@ class People:
 
     async def _read(self, *conditions: ColumnElement[bool]) -> Sequence[Person]:
         return await self._database.read(lambda connection: _read_members(connection, *conditions))
+
+
+async def cancel_invitations(connection: AsyncConnection, change: AccountChange) -> None:
+    """Cancel the unused invitations that a person or key has created, if this change leaves them without admin rights.
+
+    Otherwise, they could get back in with a link that they have kept. Admins who give up their own rights are exempt,
+    because they may just have invited their successor.
+    """
+    if change.role == Role.ADMIN or change.changed_by == change.account:
+        return
+    was_created_by_account = exists().where(
+        people.c.id == sessions.c.person_id,
+        account_changes.c.account == people.c.email,
+        account_changes.c.changed_by == change.account,
+        account_changes.c.action.in_((Action.INVITED, Action.INVITED_AGAIN)),
+        account_changes.c.changed_at >= sessions.c.created_at,  # earlier invitations have been replaced
+    )
+    await connection.execute(delete(sessions).where(_IS_UNUSED, was_created_by_account))
 
 
 async def _read_members(connection: AsyncConnection, *conditions: ColumnElement[bool]) -> Sequence[Person]:

@@ -18,7 +18,7 @@ from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.database.schema import memberships
 from urlshortener.errors import StoreUnavailable
-from urlshortener.principal import ADMIN, PERSON_ROLES, Role, admin_of
+from urlshortener.principal import ADMIN, PERSON_ROLES, Principal, Role, admin_of
 from urlshortener.web import limits
 from urlshortener.web.public_url import PublicUrl
 
@@ -294,6 +294,21 @@ async def test_admins_change_roles_and_remove_people(browser: httpx.AsyncClient,
     await browser.post("/ui/people", data={"remove": str(ana.id), "confirmed": "yes"})
     assert await people.list(ADMIN) == []
     assert "Enter an e-mail address" in (await browser.post("/ui/people", data={"email": "ana"})).text
+
+
+async def test_the_confirmation_of_a_removal_lists_the_accounts_that_remain(
+    browser: httpx.AsyncClient, people: People, clock: Clock
+) -> None:
+    api_keys = ApiKeys(people._database, clock)
+    await people.invite(ADMIN, ANA, Role.ADMIN)
+    [ana] = await people.list(ADMIN)
+    removal = {"remove": str(ana.id)}
+    assert "check them too" not in text_of(await browser.post("/ui/people", data=removal))
+    key, _ = await api_keys.create(Principal(ANA, Role.ADMIN), "spare", Role.ADMIN)
+    await people.invite(Principal(key.principal_name, Role.ADMIN), "ben@example.org")
+    listed = text_of(await browser.post("/ui/people", data=removal)).partition("check them too:")[2]
+    assert "spare" in listed and "ben@example.org" in listed
+    assert "check them too: ben@example.org" in text_of(await browser.post("/ui/keys", data={"revoke": str(key.id)}))
 
 
 async def test_a_session_can_be_ended_from_another_browser(browser: httpx.AsyncClient) -> None:

@@ -18,6 +18,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Route
 
+from urlshortener.accounts.credentials import Credentials
 from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
 from urlshortener.analytics.link_groups import MAX_LINKS
 from urlshortener.analytics.service import MAX_RANKED_LINKS
@@ -173,11 +174,22 @@ async def show_progress(
 
 
 async def ask_to_confirm(
-    path: str, fields: Mapping[str, object], question: str, consequence: str, button_label: str, *, cancel_url: str = ""
+    path: str,
+    fields: Mapping[str, object],
+    question: str,
+    consequence: str,
+    button_label: str,
+    *,
+    cancel_url: str = "",
+    credentials: Credentials | None = None,
 ) -> Response:
-    """Render a question. Its button sends the fields and the field `confirmed` to `path`."""
+    """Render a question. Its button sends the fields and the field `confirmed` to `path`.
+
+    If the question is about ending somebody's access, `credentials` has the other accounts that they may control.
+    """
     return await render(
         "confirm.html",
+        credentials=credentials,
         path=path,
         cancel_url=cancel_url or path,
         fields=fields,

@@ -10,6 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.accounts.api_keys import MAX_NAME_LENGTH, ApiKey, ApiKeys
+from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.errors import InvalidRequest
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
@@ -37,8 +38,11 @@ _NUMBERED_NAME = re.compile(r"(.+) \(([0-9]{1,6})\)")
 class KeyPages:
     """Lists the keys. The secret of a new key is shown only once."""
 
-    def __init__(self, keys: ApiKeys, public_url: PublicUrl, now: Callable[[], datetime]) -> None:
+    def __init__(
+        self, keys: ApiKeys, credentials: CredentialFinder, public_url: PublicUrl, now: Callable[[], datetime]
+    ) -> None:
         self._keys = keys
+        self._credentials = credentials
         self._public_url = public_url
         self._now = now
 
@@ -70,7 +74,10 @@ class KeyPages:
             question = Message("Revoke the key “%(name)s”?", name=name)
             consequence = _consequence_of_revoking(key, zone)
             fields = {"revoke": key_id, **return_fields(form)}
-            return await ask_to_confirm(KEYS, fields, question, consequence, Message("Revoke"), cancel_url=back_url)
+            credentials = await self._credentials.find(principal, key.principal_name)
+            return await ask_to_confirm(
+                KEYS, fields, question, consequence, Message("Revoke"), cancel_url=back_url, credentials=credentials
+            )
         await self._keys.revoke(principal, key_id)
         return redirect(back_url or (f"{KEYS}?{urlencode({'revoked': key.principal_name})}" if key else KEYS))
 

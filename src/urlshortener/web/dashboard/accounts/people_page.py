@@ -8,6 +8,7 @@ from uuid import UUID
 from starlette.requests import Request
 from starlette.responses import Response
 
+from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.accounts.people import People, Person, normalise_email
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.messages import Message
@@ -39,8 +40,11 @@ class _Invitation(NamedTuple):
 class PeoplePages:
     """Lists the people. The link of a new invitation is shown only once."""
 
-    def __init__(self, people: People, public_url: PublicUrl, *, admits_groups: bool) -> None:
+    def __init__(
+        self, people: People, credentials: CredentialFinder, public_url: PublicUrl, *, admits_groups: bool
+    ) -> None:
         self._people = people
+        self._credentials = credentials
         self._admits_groups = admits_groups
         self._public_url = public_url
 
@@ -95,7 +99,10 @@ class PeoplePages:
                 )
             )
             fields = {"remove": person_id, **return_fields(form)}
-            return await ask_to_confirm(PEOPLE, fields, question, consequence, Message("Remove"), cancel_url=back_url)
+            credentials = None if is_me else await self._credentials.find(principal, person.email)
+            return await ask_to_confirm(
+                PEOPLE, fields, question, consequence, Message("Remove"), cancel_url=back_url, credentials=credentials
+            )
         await self._people.remove(principal, person_id)
         return redirect(back_url or (f"{PEOPLE}?{urlencode({'removed': person.email})}" if person else PEOPLE))
 
