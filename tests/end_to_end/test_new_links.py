@@ -365,3 +365,28 @@ def test_a_row_of_an_import_is_left_out(chromium: Browser, system: System, has_s
         page.get_by_role("button", name="Create the new links" if has_scripts else "Create 2 links").click()
         expect(page.get_by_role("heading", name="1 link created")).to_be_visible()
         expect(page.get_by_text("(row 3)")).to_be_visible()
+
+
+@pytest.mark.parametrize("width", [1280, 700])
+def test_the_preview_of_a_wide_table_shows_whole_cells_and_errors(
+    chromium: Browser, system: System, width: int
+) -> None:
+    taken = create_link(system)
+    table = (
+        "url,code,utm_source,utm_medium,utm_campaign,expires_at\n"
+        "example.com/a,spring-poster,poster,print,spring,03/04/2090\n"
+        f"example.com/b,{taken},radio,audio,spring,2090-03-04\n"
+    )
+    with new_page(chromium) as page:
+        page.set_viewport_size({"width": width, "height": 800})
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.locator("#table").fill(table)
+        page.get_by_role("button", name="Preview the import").click()
+        expect(page.get_by_role("link", name="Edit the existing link")).to_have_attribute(
+            "href", f"/ui/links/{taken}?tab=settings"
+        )
+        cut_off = "fields => fields.filter(each => each.scrollWidth > each.clientWidth).map(each => each.value)"
+        assert page.locator(".cells input").evaluate_all(cut_off) == []
+        assert page.locator("#expires_at-0-error").evaluate("error => error.offsetWidth") > 150
+        check_accessibility(page)

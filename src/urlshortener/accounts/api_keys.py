@@ -17,8 +17,8 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.accounts.history import AccountChange, Action, record
 from urlshortener.accounts.last_uses import LastUses
-from urlshortener.clock import limit_time
 from urlshortener.accounts.people import cancel_invitations
+from urlshortener.clock import limit_time
 from urlshortener.database.base import Database, RowRefused, columns_of
 from urlshortener.database.schema import api_keys
 from urlshortener.errors import InvalidBody, StoreUnavailable

@@ -8,9 +8,10 @@ from datetime import UTC, datetime, timedelta
 import httpx
 import pytest
 
-from tests.web.conftest import Clock, Links
+from tests.web.conftest import Clock, Links, access_event
 from tests.web.dashboard.pages import SettingsFields, follow, found, save, settings_form, shorten, text_of
 from tests.web.dashboard.undo import NO_HOSTS
+from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.links.link import Change
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
@@ -271,6 +272,22 @@ async def test_a_new_link_is_deleted_when_it_gets_another_name(browser: httpx.As
     page = await browser.post("/ui", data={**form, "code": "bags"}, follow_redirects=True)
     assert "Deleted /bgas. Undo" in text_of(page)
     assert await found(browser) == ["bags"]
+
+
+async def test_a_new_link_with_clicks_is_kept_when_it_gets_another_name(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await shorten(browser, "https://example.com/", code="bgas")
+    await stats.record([access_event("bgas", 0, clock.at)])
+    assert 'name="delete_old" type="checkbox">' in (await browser.get("/ui?rename=bgas")).text
+
+
+@pytest.mark.parametrize(("query", "has_hint"), [("?utm_source=mail", True), ("", False)])
+async def test_the_settings_say_that_a_new_source_applies_to_earlier_clicks(
+    browser: httpx.AsyncClient, query: str, *, has_hint: bool
+) -> None:
+    await shorten(browser, f"https://example.com/{query}", code="cat")
+    assert ("also show earlier clicks" in text_of(await browser.get("/ui/links/cat?tab=settings"))) == has_hint
 
 
 async def test_a_similar_link_keeps_the_target_after_expiry(browser: httpx.AsyncClient, clock: Clock) -> None:

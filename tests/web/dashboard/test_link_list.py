@@ -513,3 +513,21 @@ async def test_the_heading_of_recent_clicks_leads_only_to_a_ranking_of_the_same_
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat", tags="pets")
     assert re.findall('<a class="trend" href="([^"]*)"', (await browser.get(f"/ui?{query}")).text) == urls
+
+
+async def test_links_to_a_blocked_domain_are_marked(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://shop.evil.example/", code="now")
+    await shorten(browser, "https://example.com/", code="later", expires_at="2030-01-15", expired_url="evil.example/x")
+    await shorten(browser, "https://example.com/", code="never")
+    links.blocked_domains.in_file = frozenset({"evil.example"})
+    text = text_of(await browser.get("/ui"))
+    assert set(re.findall(r"(now|later|never) (?:until Jan 15, 2030 )?blocked domain", text)) == {"later", "now"}
+    assert "Target after expiry: https://evil.example/x" in text
+
+
+async def test_a_domain_filter_shows_the_target_after_expiry_that_it_matches(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", expires_at="2030-01-15", expired_url="evil.example/x")
+    confirmation = await browser.post("/ui/change?domain=evil.example", data={"all": "yes", "action": "disable"})
+    for page in (await browser.get("/ui?domain=evil.example"), confirmation):
+        assert "Target after expiry: https://evil.example/x" in text_of(page)
+    assert "Target after expiry: https" not in text_of(await browser.get("/ui"))

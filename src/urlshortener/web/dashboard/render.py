@@ -18,8 +18,8 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Route
 
-from urlshortener.accounts.credentials import Credentials
 from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
+from urlshortener.accounts.credentials import Credentials
 from urlshortener.analytics.link_groups import MAX_LINKS
 from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.time_series import parse_zone

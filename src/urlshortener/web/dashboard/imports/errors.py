@@ -34,6 +34,7 @@ class RowErrors:
 
     messages: Mapping[int, Mapping[str, str]] = field(default_factory=dict)  # position -> column -> message
     suggested_codes: Mapping[int, str] = field(default_factory=dict)
+    conflicts: Mapping[int, Link] = field(default_factory=dict)  # the link that has the code of a row
 
 
 async def describe_errors(
@@ -58,7 +59,8 @@ async def describe_errors(
     messages = {each: _messages(errors[each], cells, conflicts.get(each)) for each, cells in rows.items()}
     wanted = [(position, code) for position, code in codes.items() if "code" in messages[position]]
     candidates = await _find_candidates(links, principal, dict(wanted[:_MAX_SUGGESTIONS]), existing)
-    return RowErrors(messages, await asyncio.to_thread(_choose_codes, candidates, table) if candidates else {})
+    suggested = await asyncio.to_thread(_choose_codes, candidates, table) if candidates else {}
+    return RowErrors(messages, suggested, conflicts)
 
 
 def find_repeated_codes(

@@ -374,6 +374,7 @@ async def _table_page(
         state=state,
         errors=errors.messages,
         suggested_codes=errors.suggested_codes,
+        conflicts=errors.conflicts,
         duplicates=duplicates or {},
         repeated=repeated,
         row_numbers=table.numbers,

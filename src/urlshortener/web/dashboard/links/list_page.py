@@ -95,8 +95,8 @@ class ListPages:
         form only asks for another name for that link. `new_tag` fills in a tag.
         """
         if replaced := await self._find_link(principal, request.query_params.get("rename")):
-            is_new = self._now() - replaced.created_at < _NEW_LINK_AGE
-            form = {"replaces": replaced.code, "code": replaced.code, "delete_old": "on" if is_new else ""}
+            delete_old = "on" if await self._is_new_and_unused(replaced) else ""
+            form = {"replaces": replaced.code, "code": replaced.code, "delete_old": delete_old}
             return await self._list_page(request, principal, form)
         existing = await self._find_link(principal, request.query_params.get("like"))
         if existing is None:
@@ -162,6 +162,13 @@ class ListPages:
         except Unavailable:
             return ""
         return next((code for code, link in found.items() if link.is_deleted), "")
+
+    async def _is_new_and_unused(self, link: Link) -> bool:
+        """Return False if the clicks cannot be read."""
+        if self._now() - link.created_at >= _NEW_LINK_AGE:
+            return False
+        counts = await read_counts(self._analytics, [link.code], days=1)
+        return counts is not None and not counts[link.code].total
 
     async def _find_renamed(self, principal: Principal, tags: Iterable[str]) -> Mapping[str, str]:
         """Map each renamed tag to its current name."""
@@ -280,6 +287,7 @@ class ListPages:
             deleted_code=deleted_code,
             creators=creators,
             is_domain_blocked=view.domain and self._links.find_blocked_domain(view.domain),
+            to_blocked_domains={link.code for link in page.links if self._links.blocked_domains_of(link)},
             suggested_tags=common_tags(page.links),
             total=total,
             max_total=_MAX_TOTAL,
