@@ -59,7 +59,17 @@ async def test_a_later_invitation_by_another_admin_keeps_working(people: People,
     assert await people.find_invited(token) == ANA
 
 
-async def test_admins_can_invite_their_successor_and_leave(people: People, mia_id: UUID) -> None:
-    token = await people.invite(MIA, ANA, Role.ADMIN)
+async def test_admins_who_leave_keep_their_invitations_but_not_their_reset_links(people: People, mia_id: UUID) -> None:
+    await people.accept(await people.invite(ADMIN, ANA, Role.ADMIN), PASSWORD)
+    reset, invitation = await people.invite(MIA, ANA), await people.invite(MIA, BEN, Role.ADMIN)
     await people.remove(MIA, mia_id)
-    assert await people.find_invited(token) == ANA
+    assert await people.find_invited(reset) is None
+    assert await people.find_invited(invitation) == BEN
+
+
+@pytest.mark.usefixtures("mia_id")
+async def test_inviting_an_admin_with_a_lower_role_cancels_their_invitations(people: People) -> None:
+    invitation = await people.invite(MIA, BEN, Role.ADMIN)
+    own = await people.invite(ADMIN, MIA.name, Role.EDITOR, replace_role=True)
+    assert await people.find_invited(invitation) is None
+    assert await people.find_invited(own) == MIA.name

@@ -388,5 +388,7 @@ def test_the_preview_of_a_wide_table_shows_whole_cells_and_errors(
         )
         cut_off = "fields => fields.filter(each => each.scrollWidth > each.clientWidth).map(each => each.value)"
         assert page.locator(".cells input").evaluate_all(cut_off) == []
+        assert page.locator(".cells .check").first.evaluate("label => label.offsetWidth") < 250
+        assert page.evaluate("document.documentElement.scrollWidth") == width
         assert page.locator("#expires_at-0-error").evaluate("error => error.offsetWidth") > 150
         check_accessibility(page)

@@ -155,8 +155,9 @@ class ApiKeys:
         return next(iter(await self._database.write(work)), None)
 
     async def revoke(self, principal: Principal, id_: UUID) -> bool:
-        """Revoke a key of the principal's space. It stops working within a second, and so do its unused invitations.
+        """Revoke a key of the principal's space. It stops working within a second.
 
+        Its unused invitations are cancelled, as described in `cancel_invitations`.
         Return False if there is no such key. Raises Forbidden.
         """
         principal.require(Role.ADMIN)

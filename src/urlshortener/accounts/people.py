@@ -87,7 +87,9 @@ class People:
             invited = change(Action.INVITED_AGAIN) if known else change(Action.INVITED, role=role or Role.EDITOR)
             await record(connection, self._database, invited)
             if known and replace_role and role not in (None, known[0].role):
-                await record(connection, self._database, change(Action.ROLE_CHANGED, role=role))
+                role_change = change(Action.ROLE_CHANGED, role=role)
+                await record(connection, self._database, role_change)
+                await cancel_invitations(connection, role_change)
 
         await self._database.write(work)
         return token
@@ -271,10 +273,10 @@ class People:
 async def cancel_invitations(connection: AsyncConnection, change: AccountChange) -> None:
     """Cancel the unused invitations that a person or key has created, if this change leaves them without admin rights.
 
-    Otherwise, they could get back in with a link that they have kept. Admins who give up their own rights are exempt,
-    because they may just have invited their successor.
+    Otherwise, they could get back in with a link that they have kept. If admins give up their own rights, only their
+    password reset links are cancelled, because they may just have invited their successor.
     """
-    if change.role == Role.ADMIN or change.changed_by == change.account:
+    if change.role == Role.ADMIN:
         return
     was_created_by_account = exists().where(
         people.c.id == sessions.c.person_id,
@@ -283,6 +285,8 @@ async def cancel_invitations(connection: AsyncConnection, change: AccountChange)
         account_changes.c.action.in_((Action.INVITED, Action.INVITED_AGAIN)),
         account_changes.c.changed_at >= sessions.c.created_at,  # earlier invitations have been replaced
     )
+    if change.changed_by == change.account:
+        was_created_by_account = was_created_by_account.where(people.c.password_hash.is_not(None))
     await connection.execute(delete(sessions).where(_IS_UNUSED, was_created_by_account))
 
 

@@ -47,7 +47,7 @@ async def test_a_filter_applies_to_the_most_clicked_links(
     page = await campaign.get(f"{path}?source=QR+code")
     assert re.findall(r'href="/ui/links/(\w+)', page.text) == expected
     assert "The cat4" in text_of(page)
-    assert figures(await campaign.get(follow(page, "/cat"))) == {"Clicks by people": "4", "Previous period": "0"}
+    assert figures(await campaign.get(follow(page, "/cat"))) == {"Clicks by people": "4"}
     assert "No clicks match this filter" in text_of(await campaign.get(f"{path}?source=Google"))
 
 

@@ -2,6 +2,7 @@
 
 import re
 from datetime import timedelta
+from typing import Any
 
 import httpx
 import pytest
@@ -10,6 +11,7 @@ from tests.web.conftest import Clock, access_event
 from tests.web.dashboard import pages
 from tests.web.dashboard.pages import figures, shorten, text_of
 from tests.web.qr_reader import read_png, read_svg
+from urlshortener.analytics.service import AnalyticsService, Series
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 
 GERMAN, LOCAL = "84.200.1.0", "127.0.0.0"
@@ -101,6 +103,21 @@ async def test_a_filtered_page_and_its_download_name_the_compared_days(browser: 
     assert "Previous period: Nov 10 – 15, 2026" in text and "the comparison leaves out today" in text
     rows = (await browser.get("/ui/links/cat?country=DE&period=7d&csv=clicks")).text.splitlines()
     assert rows[-2:] == ["2026-11-22,30,0,2026-11-15", "2026-11-23,5,,"]
+
+
+@pytest.mark.usefixtures("german_clicks")
+async def test_a_filtered_comparison_is_correct_if_midnight_passes_while_it_is_read(
+    browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read = AnalyticsService.value_series
+
+    async def read_slowly(*arguments: Any, **options: Any) -> Series:
+        series = await read(*arguments, **options)
+        clock.advance(days=1)
+        return series
+
+    monkeypatch.setattr(AnalyticsService, "value_series", read_slowly)
+    assert figures(await browser.get("/ui/links/cat?country=DE&period=7d"))["Without today"] == "30 +50%"
 
 
 async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:

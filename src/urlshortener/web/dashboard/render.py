@@ -185,7 +185,7 @@ async def ask_to_confirm(
 ) -> Response:
     """Render a question. Its button sends the fields and the field `confirmed` to `path`.
 
-    If the question is about ending somebody's access, `credentials` has the other accounts that they may control.
+    If the question is about ending somebody's access, `credentials` lists the other accounts that they may control.
     """
     return await render(
         "confirm.html",

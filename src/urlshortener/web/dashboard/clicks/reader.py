@@ -238,9 +238,6 @@ class ClicksReader:
         if view.zone and before and isinstance(subject, LinkGroup):
             age = self._calendar.today - before.start
             before = before if subject.can_read_quarter_hours_quickly(age.days) else None
-        if view.value and before and not self._has_ended(view, period):
-            # Filtered clicks are only stored by day, so a day that has not ended cannot be compared.
-            before = _first_days(before, (self._calendar.today - period.start).days)
         try:
             async with asyncio.timeout(_MAX_SECONDS):
                 return await self._read(view, subject, period, before)
@@ -284,6 +281,10 @@ class ClicksReader:
     async def _read(self, view: View, subject: str | LinkGroup, period: Period, before: Period | None) -> Clicks:
         interval: Interval = "hour" if period.end - period.start == _DAY and view.value is None else "day"
         zone = view.zone or self._calendar.zone
+        now, has_ended = self._calendar.now(), self._has_ended(view, period)  # midnight may pass during the reads
+        if view.value and before and not has_ended:
+            # Filtered clicks are only stored by day, so a day that has not ended cannot be compared.
+            before = _first_days(before, (period.last_day - period.start).days)
         series, breakdown, all_time, top_links = await asyncio.gather(
             self._read_series(view, subject, interval, period, before),
             break_down([], period) if view.zone else self._analytics.breakdown(subject, period),
@@ -310,9 +311,9 @@ class ClicksReader:
             top_links,
             None if view.zone else self._locations.attribution,
             _total_of(breakdown, view.value) if is_shortened else sum(count for _, count in series.buckets),
-            self._has_ended(view, period),
+            has_ended,
             view.value is not None,
-            self._calendar.now(),
+            now,
             first_day if is_shortened else None,
             self._calendar.first_single_day if has_only_months else None,
             before is not None and self._analytics.has_previous_clicks(before),
