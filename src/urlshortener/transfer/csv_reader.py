@@ -100,17 +100,23 @@ def _chunks(file: BinaryIO) -> Iterator[bytes]:
 def _skip_title(text: TextIO) -> int:
     """Skip the lines above the names of the columns, such as a title or Excel's `sep=;`. Return their number.
 
-    Lines are only skipped if they contain no URL, and if a later line has the name of the column `url`.
+    Lines with a URL are never skipped. The names are in the line that has the column `url`. If there is none, for
+    example because they are in another language, they are in the first line with several cells.
     """
+    with_several_cells = []
     for skipped in range(_MAX_TITLE_LINES + 1):
         start, line = text.tell(), text.readline()
         if _URL.search(line) or line.count('"') % 2:  # a link, or a cell with several lines
             break
-        if any(find(cell, ["url"]) for cell in re.split(f"[{_SEPARATORS}]", line)):
+        cells = [cell for cell in re.split(f"[{_SEPARATORS}]", line) if cell.strip()]
+        if any(find(cell, ["url"]) for cell in cells):
             text.seek(start)
             return skipped
-    text.seek(0)
-    return 0
+        if len(cells) > 1 and "/" not in cells[0]:  # a link without a scheme may contain a comma
+            with_several_cells.append((start, skipped))
+    start, skipped = with_several_cells[0] if with_several_cells else (0, 0)
+    text.seek(start)
+    return skipped
 
 
 def _separator(text: TextIO) -> str:

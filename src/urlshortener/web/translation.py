@@ -87,6 +87,11 @@ def use_language(language: str) -> Iterator[None]:
         _LANGUAGE.reset(before)
 
 
+def current_language() -> str:
+    """Return the language that `use_language` has set."""
+    return _LANGUAGE.get()
+
+
 def translate(text: str, /, **values: object) -> str:
     """Translate a Message, with additional values for its placeholders. Any other text is returned unchanged."""
     return fill(_template_of(text), _localise({**text.values, **values})) if isinstance(text, Message) else text
@@ -196,7 +201,7 @@ def load_templates(package: str) -> Environment:
         "_": _gettext,
         "gettext": _gettext,
         "ngettext": _ngettext,
-        "language": _LANGUAGE.get,
+        "language": current_language,
         "number": format_number,
         "percent": format_percent,
     }

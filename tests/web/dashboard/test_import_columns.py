@@ -127,6 +127,37 @@ async def test_a_source_column_is_not_added_if_it_has_paths_or_the_url_has_a_sou
     assert link["url"] == url
 
 
+@pytest.mark.parametrize(
+    ("language", "names"),
+    [
+        ("de", "Ziel;Kurzlink (Code);Titel;Tags"),
+        ("de", "Plan 2027;;\n\nZiel-URL;Kurzlink;Bezeichnung;Schlagwörter"),
+        ("en", "Ziel-URL;Kürzel;Bezeichnung;Schlagworte"),
+        ("en", "Target URL;Short link (code);Title;Tags"),
+        ("ja", "春の企画\nリンク先;短縮リンク（コード）;名称;タグ"),
+    ],
+)
+async def test_other_names_of_columns_are_understood_also_below_a_title(
+    browser: httpx.AsyncClient, language: str, names: str
+) -> None:
+    browser.headers["Accept-Language"] = language
+    page = await check(browser, f"{names}\nhttps://example.com/;fair;Sale;spring")
+    expected = {("url", "https://example.com/"), ("code", "fair"), ("title", "Sale"), ("tags", "spring")}
+    assert expected <= set(TableForm(page.text).fields)
+
+
+async def test_a_link_with_a_comma_is_not_taken_for_the_header(browser: httpx.AsyncClient) -> None:
+    browser.headers["Accept-Language"] = "de"
+    page = await check(browser, "Ziel\nexample.com/a,b\nhttps://example.com/")
+    assert ("url", "example.com/a,b") in TableForm(page.text).fields
+
+
+async def test_campaign_columns_can_have_german_names(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url;Quelle;Kampagne\nhttps://example.com/;post;messe")
+    [link] = await create(browser, TableForm(page.text).fields)
+    assert link["url"] == "https://example.com/?utm_source=post&utm_campaign=messe"
+
+
 @pytest.mark.parametrize(("language", "names"), [("ja", "リンク先,タイトル,タグ"), ("de", "Ziel,titel,Tags")])
 async def test_columns_can_have_the_names_that_the_page_shows(
     browser: httpx.AsyncClient, language: str, names: str

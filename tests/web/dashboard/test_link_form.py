@@ -290,6 +290,14 @@ async def test_the_settings_say_that_a_new_source_applies_to_earlier_clicks(
     assert ("also show earlier clicks" in text_of(await browser.get("/ui/links/cat?tab=settings"))) == has_hint
 
 
+@pytest.mark.parametrize(("language", "code"), [("de", "gruesse-muenchen"), ("en", "grusse-munchen")])
+async def test_a_suggested_code_spells_out_umlauts_in_german(
+    browser: httpx.AsyncClient, language: str, code: str
+) -> None:
+    browser.headers["Accept-Language"] = language
+    assert code in (await shorten(browser, "https://example.com/", code="Grüße MÜNCHEN")).text
+
+
 async def test_a_similar_link_keeps_the_target_after_expiry(browser: httpx.AsyncClient, clock: Clock) -> None:
     await shorten(browser, "https://example.com/", code="cat", expires_at="2030-01-15", expired_url="example.org/shop")
     for path in ("/ui?created=cat", "/ui/links/cat"):

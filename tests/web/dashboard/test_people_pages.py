@@ -296,7 +296,7 @@ async def test_admins_change_roles_and_remove_people(browser: httpx.AsyncClient,
     assert "Enter an e-mail address" in (await browser.post("/ui/people", data={"email": "ana"})).text
 
 
-async def test_the_confirmation_of_a_removal_lists_the_accounts_that_remain(
+async def test_the_accounts_that_remain_are_listed_before_and_after_a_removal(
     browser: httpx.AsyncClient, people: People, clock: Clock
 ) -> None:
     api_keys = ApiKeys(people._database, clock)
@@ -306,9 +306,11 @@ async def test_the_confirmation_of_a_removal_lists_the_accounts_that_remain(
     assert "check them too" not in text_of(await browser.post("/ui/people", data=removal))
     key, _ = await api_keys.create(Principal(ANA, Role.ADMIN), "spare", Role.ADMIN)
     await people.invite(Principal(key.principal_name, Role.ADMIN), "ben@example.org")
-    listed = text_of(await browser.post("/ui/people", data=removal)).partition("check them too:")[2]
-    assert "spare" in listed and "ben@example.org" in listed
-    assert "check them too: ben@example.org" in text_of(await browser.post("/ui/keys", data={"revoke": str(key.id)}))
+    for path, form, count in (("/ui/people", removal, 2), ("/ui/keys", {"revoke": str(key.id)}, 1)):
+        for fields in (form, {**form, "confirmed": "yes"}):
+            page = await browser.post(path, data=fields, follow_redirects=True)
+            [listed] = re.findall("check them too:(.*?)</p>", page.text, re.DOTALL)
+            assert "ben@example.org" in listed and listed.count("<a ") == count
 
 
 async def test_a_session_can_be_ended_from_another_browser(browser: httpx.AsyncClient) -> None:

@@ -22,12 +22,13 @@ from urlshortener.web.dashboard.utm_parameters import (
     set_parameters,
     split_parameters,
 )
-from urlshortener.web.translation import translate
+from urlshortener.web.translation import current_language, translate
 
 _QUOTES = "<>\"'“”„‘’"
 _BEGINS_WITH_HOST = re.compile(r"[\w-]+(\.[\w-]+)+(:\d+)?([/?#]|$)")
 _MAX_ALTERNATIVES = 20  # to a code that is taken
 _MAX_LENGTH_FOR_SUGGESTIONS = 256  # normalising a code with thousands of accents would take seconds
+_GERMAN_UMLAUTS = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
 _MAX_URL_LENGTH = 80  # in an error message
 _LABELS = {
     "url": Message("The URL"),
@@ -97,6 +98,8 @@ def suggest_code(typed: str) -> str | None:
     """Return a valid code for a text with characters that are not allowed: `spring-fair` for `Spring Fair`."""
     if len(typed) > _MAX_LENGTH_FOR_SUGGESTIONS or (typed.isascii() and re.fullmatch(r"[\w-]*", typed)):
         return None
+    if current_language() == "de":
+        typed = unicodedata.normalize("NFC", typed).lower().translate(_GERMAN_UMLAUTS)
     without_accents = re.sub("[\u0300-\u036f'’]", "", unicodedata.normalize("NFKD", typed).casefold())
     try:
         return check_new_code("-".join(re.findall(r"\w+", without_accents)))

@@ -94,6 +94,7 @@ class KeyPages:
     ) -> Response:
         origin, today = self._public_url.of(request.scope), self._now().astimezone(reader_zone(request)).date()
         key = secret or "KEY"
+        revoked = "" if may_be_forged(request) else request.query_params.get("revoked", "")
         keys = await self._keys.list(principal)
         revoked_keys = await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS)
         replaced = next((old for old in keys if str(old.id) == replaces), None)
@@ -104,7 +105,8 @@ class KeyPages:
             form={"name": "", "end": "", "role": Role.CREATOR, **form},
             errors=error_messages(error, ("name", "role", "end")),
             secret=secret,
-            revoked="" if may_be_forged(request) else request.query_params.get("revoked", ""),
+            revoked=revoked,
+            credentials=revoked and await self._credentials.find(principal, revoked),
             keys=keys,
             revoked_keys=revoked_keys,
             replaced=replaced,

@@ -142,6 +142,7 @@ class PeoplePages:
             invitation=invitation,
             saved=saved,
             removed=removed,
+            credentials=removed and await self._credentials.find(principal, removed),
             has_old_password=invitation and any(each.has_password for each in people if each.email == invitation.email),
             people=people,
             invitation_expiries=await self._people.invitation_expiries(principal),

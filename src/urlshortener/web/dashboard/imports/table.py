@@ -49,7 +49,19 @@ COLUMNS = {**_LINK_COLUMNS, **{name: label for name, (label, _) in PARAMETERS.it
 
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
 _FORMER = "former_"  # with its old name, a column would be used again after "Edit as text"
-_AMBIGUOUS_NAMES = {"source": "utm_source", "channel": "utm_source", "medium": "utm_medium", "campaign": "utm_campaign"}
+_SOURCE_NAMES = ("source", "quelle")
+_AMBIGUOUS_NAMES = {
+    **dict.fromkeys((*_SOURCE_NAMES, "channel", "kanal"), "utm_source"),
+    "medium": "utm_medium",
+    **dict.fromkeys(("campaign", "kampagne"), "utm_campaign"),
+}
+# Names that people use instead of the translated labels.
+_OTHER_LABELS = {
+    **dict.fromkeys(("kurzlink", "kurzname", "kürzel", "短縮リンク"), "code"),
+    **dict.fromkeys(("bezeichnung", "名称"), "title"),
+    **dict.fromkeys(("schlagwort", "schlagwörter", "schlagworte"), "tags"),
+    **dict.fromkeys(("bemerkung", "kommentar", "備考"), "note"),
+}
 _DATE_NAMES = {
     **dict.fromkeys(("start", "startdate", "firstday", "validfrom"), "starts_at"),
     **dict.fromkeys(("end", "enddate", "lastday", "expirydate", "validuntil"), "expires_at"),
@@ -312,7 +324,8 @@ def _parameter_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Mappin
         if word in words and parameter not in columns.values():
             place = words.index(word)
             # In a table of redirects, the column `Source` has paths or URLs.
-            if word != "source" or not any("/" in cell for row in rows for cell in row.cells[place : place + 1]):
+            cells = (cell for row in rows for cell in row.cells[place : place + 1])
+            if word not in _SOURCE_NAMES or not any("/" in cell for cell in cells):
                 columns[names[place]] = parameter
     return columns if len(columns) > 1 else explicit
 
@@ -334,8 +347,8 @@ def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequenc
     """Replace the labels of the page with the names of their fields, unless the table already has that field."""
     unknown = unknown_columns(names)
     missing = [column for column in _LINK_COLUMNS if not any(find(name, [column]) for name in names)]
-    labels = {**_LINK_COLUMNS, "code": Message("Code")}  # spreadsheets use this name, not the longer label
-    by_label = {translate(labels[column]).lower(): column for column in missing}
+    labels = [*_LINK_COLUMNS.items(), ("code", Message("Code"))]
+    by_label = {**_OTHER_LABELS, **{translate(label).lower(): column for column, label in labels}}
     fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}
     has_title = "title" in map(plain_name, names)
     for place, name in enumerate(names):
