@@ -240,7 +240,7 @@ class People:
         return found[0]
 
     async def remove(self, principal: Principal, id_: UUID) -> None:
-        """Remove a person, if they are a member. End their sessions, and cancel the invitations that they created.
+        """Remove a person, if they are a member. End their sessions, and apply `cancel_invitations`.
 
         Their memberships in other spaces are kept. Raises Forbidden.
         """

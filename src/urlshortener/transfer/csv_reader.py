@@ -5,7 +5,7 @@ import csv
 import io
 import itertools
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import BinaryIO, TextIO
@@ -45,16 +45,17 @@ class Table:
     rows: Iterator[TableRow]
 
 
-def read_table(file: BinaryIO) -> Table:
+def read_table(file: BinaryIO, other_url_names: Container[str] = ()) -> Table:
     """Read the first row of a file. Raises InvalidBody if this row does not contain the names of the columns.
 
-    A file that is only a list of URLs does not need names.
+    A file that is only a list of URLs does not need names. `other_url_names` are further names of the column `url`, in
+    lower case. They are only used to find the header row below a title.
     """
     encoding = _encoding(file)
     file.seek(0)
     text = io.TextIOWrapper(file, encoding, newline="")
     try:
-        skipped = _skip_title(text)
+        skipped = _skip_title(text, other_url_names)
         separator = _separator(text)
     except UnicodeDecodeError:
         raise _not_text() from None
@@ -97,24 +98,23 @@ def _chunks(file: BinaryIO) -> Iterator[bytes]:
     return iter(partial(file.read, _CHUNK_BYTES), b"")
 
 
-def _skip_title(text: TextIO) -> int:
+def _skip_title(text: TextIO, other_url_names: Container[str]) -> int:
     """Skip the lines above the names of the columns, such as a title or Excel's `sep=;`. Return their number.
 
-    Lines with a URL are never skipped. The names are in the line that has the column `url`. If there is none, for
-    example because they are in another language, they are in the first line with several cells.
+    Lines are only skipped if they contain no URL, and if a later line has the name of the column `url`.
     """
-    with_several_cells = []
+    with_other_name = []
     for skipped in range(_MAX_TITLE_LINES + 1):
         start, line = text.tell(), text.readline()
         if _URL.search(line) or line.count('"') % 2:  # a link, or a cell with several lines
             break
-        cells = [cell for cell in re.split(f"[{_SEPARATORS}]", line) if cell.strip()]
+        cells = re.split(f"[{_SEPARATORS}]", line)
         if any(find(cell, ["url"]) for cell in cells):
             text.seek(start)
             return skipped
-        if len(cells) > 1 and "/" not in cells[0]:  # a link without a scheme may contain a comma
-            with_several_cells.append((start, skipped))
-    start, skipped = with_several_cells[0] if with_several_cells else (0, 0)
+        if any(cell.strip(' "\r\n').lower() in other_url_names for cell in cells):
+            with_other_name.append((start, skipped))
+    start, skipped = with_other_name[0] if with_other_name else (0, 0)
     text.seek(start)
     return skipped
 

@@ -131,8 +131,9 @@ async def test_a_source_column_is_not_added_if_it_has_paths_or_the_url_has_a_sou
     ("language", "names"),
     [
         ("de", "Ziel;Kurzlink (Code);Titel;Tags"),
-        ("de", "Plan 2027;;\n\nZiel-URL;Kurzlink;Bezeichnung;Schlagwörter"),
+        ("de", "Plan 2027, Stand März;;\n\nZiel-URL;Kurzlink;Bezeichnung;Schlagwörter"),
         ("en", "Ziel-URL;Kürzel;Bezeichnung;Schlagworte"),
+        ("de", "Ziel;1000 Klicks\nurl;code;title;tags"),
         ("en", "Target URL;Short link (code);Title;Tags"),
         ("ja", "春の企画\nリンク先;短縮リンク（コード）;名称;タグ"),
     ],
@@ -146,10 +147,24 @@ async def test_other_names_of_columns_are_understood_also_below_a_title(
     assert expected <= set(TableForm(page.text).fields)
 
 
-async def test_a_link_with_a_comma_is_not_taken_for_the_header(browser: httpx.AsyncClient) -> None:
+@pytest.mark.parametrize(
+    "table",
+    [
+        "Ziel\nexample.com?ids=1,2\nhttps://example.com/b",
+        "Ziel;\nexample.com;Home\nhttps://example.com/b;Shop",
+        "Produkt/Seite;Ziel\nHome;example.com\nShop;https://example.com/b",
+    ],
+)
+async def test_a_link_without_a_scheme_is_not_taken_for_the_header(browser: httpx.AsyncClient, table: str) -> None:
     browser.headers["Accept-Language"] = "de"
-    page = await check(browser, "Ziel\nexample.com/a,b\nhttps://example.com/")
-    assert ("url", "example.com/a,b") in TableForm(page.text).fields
+    page = await check(browser, table)
+    assert [name for name, _ in TableForm(page.text).fields].count("url") == 2
+
+
+async def test_other_names_do_not_replace_a_label_or_put_urls_into_codes(browser: httpx.AsyncClient) -> None:
+    browser.headers["Accept-Language"] = "de"
+    page = await check(browser, "Ziel;Bezeichnung;Titel;Kurzlink\nhttps://example.com/;intern;Sale;https://s.example/a")
+    assert {("title", "Sale"), ("code", "")} <= set(TableForm(page.text).fields)
 
 
 async def test_campaign_columns_can_have_german_names(browser: httpx.AsyncClient) -> None:

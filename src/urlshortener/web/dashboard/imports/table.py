@@ -49,9 +49,9 @@ COLUMNS = {**_LINK_COLUMNS, **{name: label for name, (label, _) in PARAMETERS.it
 
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
 _FORMER = "former_"  # with its old name, a column would be used again after "Edit as text"
-_SOURCE_NAMES = ("source", "quelle")
+_URL_NAMES = ("ziel", "ziel-url", "zieladresse", "zielseite", "リンク先")
 _AMBIGUOUS_NAMES = {
-    **dict.fromkeys((*_SOURCE_NAMES, "channel", "kanal"), "utm_source"),
+    **dict.fromkeys(("source", "channel", "quelle", "kanal"), "utm_source"),
     "medium": "utm_medium",
     **dict.fromkeys(("campaign", "kampagne"), "utm_campaign"),
 }
@@ -101,7 +101,7 @@ class LinkTable:
             raise InvalidBody(
                 Message("This is not a CSV file. Copy the cells and paste them here, or save the table as CSV.")
             )
-        table = read_table(io.BytesIO(content))
+        table = read_table(io.BytesIO(content), _URL_NAMES)
         rows = list(itertools.islice(table.rows, MAX_ROWS + 1))
         if not rows:
             raise InvalidBody(Message("There are no rows below the names of the columns."))
@@ -325,7 +325,7 @@ def _parameter_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Mappin
             place = words.index(word)
             # In a table of redirects, the column `Source` has paths or URLs.
             cells = (cell for row in rows for cell in row.cells[place : place + 1])
-            if word not in _SOURCE_NAMES or not any("/" in cell for cell in cells):
+            if word not in ("source", "quelle") or not any("/" in cell for cell in cells):
                 columns[names[place]] = parameter
     return columns if len(columns) > 1 else explicit
 
@@ -348,13 +348,16 @@ def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequenc
     unknown = unknown_columns(names)
     missing = [column for column in _LINK_COLUMNS if not any(find(name, [column]) for name in names)]
     labels = [*_LINK_COLUMNS.items(), ("code", Message("Code"))]
-    by_label = {**_OTHER_LABELS, **{translate(label).lower(): column for column, label in labels}}
+    by_label = {translate(label).lower(): column for column, label in labels}
     fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}
     has_title = "title" in map(plain_name, names)
     for place, name in enumerate(names):
         cells = (cell for row in rows for cell in row.cells[place : place + 1])
         if has_title and plain_name(name) == "name" and all(map(_LIKELY_CODE.fullmatch, cells)):
             fields[name] = "code"
+        elif (other := _OTHER_LABELS.get(name.lower())) and other not in fields.values():
+            has_urls = other == "code" and any("/" in cell for cell in cells)
+            fields[name] = None if has_urls else other
     renamed: list[str] = []
     for name in names:
         field = fields.get(name)
