@@ -240,9 +240,9 @@ class People:
         return found[0]
 
     async def remove(self, principal: Principal, id_: UUID) -> None:
-        """Remove a person, if they are a member. End their sessions, and apply `cancel_invitations`.
+        """Remove a person, if they are a member. End their sessions, and cancel the invitations that they created.
 
-        Their memberships in other spaces are kept. Raises Forbidden.
+        See `cancel_invitations` for the exception. Memberships in other spaces are kept. Raises Forbidden.
         """
         _require_admin(principal)
         membership = (memberships.c.person_id == id_, memberships.c.space == FIRST_SPACE)

@@ -48,8 +48,8 @@ class Table:
 def read_table(file: BinaryIO, other_url_names: Container[str] = ()) -> Table:
     """Read the first row of a file. Raises InvalidBody if this row does not contain the names of the columns.
 
-    A file that is only a list of URLs does not need names. `other_url_names` are further names of the column `url`, in
-    lower case. They are only used to find the header row below a title.
+    A file that is only a list of URLs does not need names. `other_url_names` are lower-case aliases of the column
+    `url`. They are only used to find the header row below a title.
     """
     encoding = _encoding(file)
     file.seek(0)
@@ -102,8 +102,9 @@ def _skip_title(text: TextIO, other_url_names: Container[str]) -> int:
     """Skip the lines above the names of the columns, such as a title or Excel's `sep=;`. Return their number.
 
     Lines are only skipped if they contain no URL, and if a later line has the name of the column `url`.
+    `other_url_names` are a fallback, because a title may contain them too.
     """
-    with_other_name = []
+    fallback = None
     for skipped in range(_MAX_TITLE_LINES + 1):
         start, line = text.tell(), text.readline()
         if _URL.search(line) or line.count('"') % 2:  # a link, or a cell with several lines
@@ -112,9 +113,9 @@ def _skip_title(text: TextIO, other_url_names: Container[str]) -> int:
         if any(find(cell, ["url"]) for cell in cells):
             text.seek(start)
             return skipped
-        if any(cell.strip(' "\r\n').lower() in other_url_names for cell in cells):
-            with_other_name.append((start, skipped))
-    start, skipped = with_other_name[0] if with_other_name else (0, 0)
+        if not fallback and any(cell.strip(' "\r\n').lower() in other_url_names for cell in cells):
+            fallback = start, skipped
+    start, skipped = fallback or (0, 0)
     text.seek(start)
     return skipped
 

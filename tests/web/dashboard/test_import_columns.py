@@ -138,7 +138,7 @@ async def test_a_source_column_is_not_added_if_it_has_paths_or_the_url_has_a_sou
         ("ja", "春の企画\nリンク先;短縮リンク（コード）;名称;タグ"),
     ],
 )
-async def test_other_names_of_columns_are_understood_also_below_a_title(
+async def test_column_aliases_are_understood_even_below_a_title(
     browser: httpx.AsyncClient, language: str, names: str
 ) -> None:
     browser.headers["Accept-Language"] = language
@@ -161,7 +161,7 @@ async def test_a_link_without_a_scheme_is_not_taken_for_the_header(browser: http
     assert [name for name, _ in TableForm(page.text).fields].count("url") == 2
 
 
-async def test_other_names_do_not_replace_a_label_or_put_urls_into_codes(browser: httpx.AsyncClient) -> None:
+async def test_an_alias_does_not_override_a_label_or_turn_urls_into_codes(browser: httpx.AsyncClient) -> None:
     browser.headers["Accept-Language"] = "de"
     page = await check(browser, "Ziel;Bezeichnung;Titel;Kurzlink\nhttps://example.com/;intern;Sale;https://s.example/a")
     assert {("title", "Sale"), ("code", "")} <= set(TableForm(page.text).fields)

@@ -73,7 +73,7 @@ async def test_a_value_in_a_breakdown_links_to_the_graph_of_its_clicks(
 
 @pytest.fixture
 async def german_clicks(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
-    """Clicks from Germany on `cat`: 5 today, 30 yesterday, 9 a week ago, and 20 twelve days ago. Also one other."""
+    """Clicks on `cat` from Germany (5 today, 30 yesterday, 9 a week ago, 20 twelve days ago), and a local one."""
     await shorten(browser, "https://example.com/", code="cat")
     times = [clock.at - timedelta(days=age) for age in [0] * 5 + [1] * 30 + [7] * 9 + [12] * 20]
     await stats.record([access_event("cat", n, at, ip_address=GERMAN) for n, at in enumerate(times)])

@@ -88,7 +88,7 @@ class RowUndo:
 async def read_result(links: LinkService, principal: Principal, query: QueryParams) -> Progress | None:
     """Return the result that RowUndo has added to the URL of "Activity".
 
-    Anybody can write such a URL, so only existing codes and the entries of the blocklist are returned.
+    Anybody can write such a URL, so the result only has existing codes and domains from the blocklist.
     """
     if "undone" not in query:
         return None

@@ -49,7 +49,7 @@ COLUMNS = {**_LINK_COLUMNS, **{name: label for name, (label, _) in PARAMETERS.it
 
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
 _FORMER = "former_"  # with its old name, a column would be used again after "Edit as text"
-_URL_NAMES = ("ziel", "ziel-url", "zieladresse", "zielseite", "リンク先")
+_OTHER_URL_NAMES = ("ziel", "ziel-url", "zieladresse", "zielseite", "リンク先")
 _AMBIGUOUS_NAMES = {
     **dict.fromkeys(("source", "channel", "quelle", "kanal"), "utm_source"),
     "medium": "utm_medium",
@@ -101,7 +101,7 @@ class LinkTable:
             raise InvalidBody(
                 Message("This is not a CSV file. Copy the cells and paste them here, or save the table as CSV.")
             )
-        table = read_table(io.BytesIO(content), _URL_NAMES)
+        table = read_table(io.BytesIO(content), _OTHER_URL_NAMES)
         rows = list(itertools.islice(table.rows, MAX_ROWS + 1))
         if not rows:
             raise InvalidBody(Message("There are no rows below the names of the columns."))

@@ -164,7 +164,7 @@ class ListPages:
         return next((code for code, link in found.items() if link.is_deleted), "")
 
     async def _is_new_and_unused(self, link: Link) -> bool:
-        """Return False if the clicks cannot be read."""
+        """Whether a link was just created and has no clicks by people. False if the clicks cannot be read."""
         if self._now() - link.created_at >= _NEW_LINK_AGE:
             return False
         counts = await read_counts(self._analytics, [link.code], days=1)
