@@ -38,6 +38,10 @@ def test_a_revoked_key_stops_working_in_both_services_within_a_second(chromium: 
             return {httpx.get(path, headers=key, timeout=5).status_code for path in paths}
 
         assert statuses() == {200}
+        page.get_by_role("combobox", name="Role of Newsletter").select_option("editor")
+        page.get_by_label("Save the role of Newsletter").click()
+        expect(page.get_by_text("Saved.")).to_be_visible()
+        expect(page.get_by_role("region", name="New key")).to_contain_text(key["X-Api-Key"])
         page.get_by_role("button", name="Revoke Newsletter").click()
         page.get_by_role("button", name="Revoke", exact=True).click()
         expect(page.get_by_text("The key “Newsletter” has been revoked.")).to_be_visible()

@@ -43,6 +43,7 @@ class Table:
     names: Sequence[str]  # the cells of the first row
     separator: str
     rows: Iterator[TableRow]
+    skipped_lines: Sequence[str] = ()  # the lines above the names, such as a title
 
 
 def read_table(file: BinaryIO, other_url_names: Container[str] = ()) -> Table:
@@ -59,14 +60,14 @@ def read_table(file: BinaryIO, other_url_names: Container[str] = ()) -> Table:
         separator = _separator(text)
     except UnicodeDecodeError:
         raise _not_text() from None
-    rows = _rows(text, separator, skipped)
+    rows = _rows(text, separator, len(skipped))
     first = next(rows, None)
     if first is None:
         raise InvalidBody(Message("The file is empty."))
     if len(first.cells) > MAX_COLUMNS:
         raise InvalidBody(Message("The file has more than %(max)s columns.", max=MAX_COLUMNS))
     if not any(map(_URL.match, first.cells)):
-        return Table(first.cells, separator, rows)
+        return Table(first.cells, separator, rows, skipped)
     if len(list(filter(None, first.cells))) > 1:
         raise InvalidBody(Message("The first row must contain the names of the columns, such as url, code and title."))
     names = ["url" if cell else "" for cell in first.cells]
@@ -98,26 +99,28 @@ def _chunks(file: BinaryIO) -> Iterator[bytes]:
     return iter(partial(file.read, _CHUNK_BYTES), b"")
 
 
-def _skip_title(text: TextIO, other_url_names: Container[str]) -> int:
-    """Skip the lines above the names of the columns, such as a title or Excel's `sep=;`. Return their number.
+def _skip_title(text: TextIO, other_url_names: Container[str]) -> Sequence[str]:
+    """Skip and return the lines above the names of the columns, such as a title or Excel's `sep=;`.
 
     Lines are only skipped if they contain no URL, and if a later line has the name of the column `url`.
     `other_url_names` are a fallback, because a title may contain them too.
     """
+    lines: list[str] = []
     fallback = None
-    for skipped in range(_MAX_TITLE_LINES + 1):
+    while len(lines) <= _MAX_TITLE_LINES:
         start, line = text.tell(), text.readline()
         if _URL.search(line) or line.count('"') % 2:  # a link, or a cell with several lines
             break
         cells = re.split(f"[{_SEPARATORS}]", line)
         if any(find(cell, ["url"]) for cell in cells):
             text.seek(start)
-            return skipped
-        if not fallback and any(cell.strip(' "\r\n').lower() in other_url_names for cell in cells):
-            fallback = start, skipped
-    start, skipped = fallback or (0, 0)
+            return lines
+        if not fallback and any(cell.strip(' ":\r\n').lower() in other_url_names for cell in cells):
+            fallback = start, len(lines)
+        lines.append(line)
+    start, count = fallback or (0, 0)
     text.seek(start)
-    return skipped
+    return lines[:count]
 
 
 def _separator(text: TextIO) -> str:

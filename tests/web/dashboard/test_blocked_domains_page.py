@@ -300,6 +300,14 @@ async def test_the_parent_of_a_blocked_subdomain_is_suggested_but_not_blocked(br
         assert "all its subdomains…" not in (await submit(browser, domain=domain)).text
 
 
+async def test_other_links_to_the_parent_domain_are_mentioned_before_blocking(browser: httpx.AsyncClient) -> None:
+    path = "/ui/blocked-domains?domain=www.evil.example"
+    await shorten(browser, "https://www.evil.example/")
+    assert "all its subdomains…" not in (await browser.get(path)).text
+    await shorten(browser, "https://shop.evil.example/")
+    assert follow(await browser.get(path), "Block evil.example and all its subdomains…").endswith("=evil.example")
+
+
 async def test_the_page_says_if_more_links_lead_to_the_parent_domain(browser: httpx.AsyncClient) -> None:
     notice = "More links lead to this domain or its subdomains."
     await shorten(browser, "https://login.evil.example/")

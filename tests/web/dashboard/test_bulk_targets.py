@@ -280,3 +280,24 @@ async def test_the_preview_says_if_a_target_stays_the_same(browser: httpx.AsyncC
     await shorten(browser, OLD, code="cat", title="Cats")
     preview = await change(browser, action="set_target", new_target=OLD, code="cat")
     assert f"/cat Cats No change: {OLD}" in text_of(preview)
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_the_page_of_a_tag_offers_a_new_target_for_its_links(browser: httpx.AsyncClient) -> None:
+    page = await browser.get("/ui/tags/sale")
+    [path] = re.findall(
+        r'action="([^"]*)"><input type="hidden" name="all" value="yes">\s*<[^>]*"set_target"', page.text
+    )
+    form = await browser.post(unescape(path), data={"all": "yes", "action": "set_target"})
+    assert "Change the target of 3 links" in text_of(form)
+
+
+@pytest.mark.usefixtures("campaign")
+@pytest.mark.parametrize("is_disabled", [True, False])
+async def test_the_preview_warns_that_a_disabled_link_stays_disabled(
+    browser: httpx.AsyncClient, is_disabled: bool
+) -> None:
+    await browser.post("/ui/change", data={"action": "disable", "code": "mail" if is_disabled else "other"})
+    preview = await browser.post("/ui/change?tag=sale", data={"all": "yes", "action": "set_target", "new_target": NEW})
+    assert ("do not lead to the new target" in text_of(preview)) == is_disabled
+    assert ("/mail disabled" in text_of(preview)) == is_disabled

@@ -190,7 +190,8 @@ async def test_trends_of_sources_are_not_offered_if_they_could_leave_out_links(
     await create_clicked_links(browser, stats, clock, {f"utm_source={number}": 1 for number in range(count)})
     await create_last_weeks_clicks(stats, clock, 1)
     text = text_of(await browser.get(path, params={"period": "7d"}))
-    assert "Show the trend of each link" in text and "Show the trend of each source" not in text
+    assert "Show the trend of each source" not in text
+    assert ("Show the trend of each link" if count == 2 else "Show the trends of these 10 links") in text
 
 
 async def test_a_single_source_has_no_table_of_trends(

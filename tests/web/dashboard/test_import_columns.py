@@ -7,7 +7,8 @@ import pytest
 
 from tests.web.dashboard.imports import TableForm, check, corrected, create, send
 from tests.web.dashboard.pages import text_of
-from urlshortener.web.dashboard.imports.table import COLUMNS, PART_ROWS
+from urlshortener.web.dashboard.imports.columns import COLUMNS
+from urlshortener.web.dashboard.imports.table import PART_ROWS
 
 
 @pytest.mark.parametrize("url", ["no address", ""])
@@ -254,3 +255,61 @@ async def test_a_table_whose_url_column_is_not_used_has_errors(browser: httpx.As
     page = await check(browser, "url,title\nhttps://example.com/,Sale")
     page = await choose(browser, page, "url", "")
     assert "The URL is missing." in text_of(page) and "Previously “Target URL” not used" in text_of(page)
+
+
+def values_of(page: httpx.Response, column: str) -> list[str]:
+    return [text for name, text in TableForm(page.text).fields if name == column]
+
+
+@pytest.mark.parametrize("title", ["", "Plan 2027\n"])
+@pytest.mark.parametrize("name", ["Ziel", "Ziel:"])
+@pytest.mark.parametrize(
+    ("first_row", "url"),
+    [
+        ("www.example.com/a;ant", "www.example.com/a"),
+        ("https://example.com/a;https://s.example/ant", "https://example.com/a"),
+        (";ant", ""),
+        ("Januar;", "Januar"),
+    ],
+)
+async def test_an_alias_of_the_url_column_does_not_depend_on_the_first_row(
+    browser: httpx.AsyncClient, title: str, name: str, first_row: str, url: str
+) -> None:
+    page = await check(browser, f"{title}{name};Kurzlink;Titel\n{first_row};Ant\nhttps://example.com/b;bee;Bee")
+    assert values_of(page, "url") == [url, "https://example.com/b"]
+
+
+async def test_an_unknown_column_with_urls_is_used_and_named(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "Stand;Wohin;title\n1.2.2030;folgt;Ant\n2.2.2030;example.com/b;Bee")
+    assert values_of(page, "url") == ["folgt", "example.com/b"]
+    assert "The column “Wohin” is used as the target URL." in text_of(page)
+
+
+@pytest.mark.parametrize("title", ["", "Ant"])
+async def test_the_user_chooses_between_two_columns_with_urls(browser: httpx.AsyncClient, title: str) -> None:
+    page = await check(browser, f"Alt;Neu;title\nhttps://old.example/;https://new.example/;{title}")
+    assert "Several columns contain URLs" in text_of(page) and values_of(page, "url") == [""]
+    page = await send(browser, [*TableForm(page.text).fields, ("column-1", "url")], check="yes")
+    [link] = await create(browser, TableForm(page.text).fields)
+    assert (link["url"], link["title"]) == ("https://new.example/", title)
+
+
+async def test_a_first_row_with_a_link_is_not_used_as_the_header(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "example.com/a;ant\nhttps://example.com/b;bee")
+    assert "must contain the names of the columns" in text_of(page)
+
+
+async def test_text_above_the_header_is_reported(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "sep=;\nexample.com/a;ant;;\n;;\nurl;code\nexample.com/b;bee")
+    assert re.findall(r"Row (\d) is not imported.*?“(.*?)”", text_of(page)) == [("2", "example.com/a;ant")]
+
+
+@pytest.mark.parametrize(
+    ("cell", "is_reported"),
+    [('"Ant\nexample.com/b\tbee\tMonitor 27"', True), ('"See\nhttps://example.com/b"', False)],
+)
+async def test_rows_between_stray_quotation_marks_are_reported(
+    browser: httpx.AsyncClient, cell: str, is_reported: bool
+) -> None:
+    page = await check(browser, f"url\tcode\tnote\nexample.com/a\tant\t{cell}")
+    assert ("row 2 seems to contain further rows" in text_of(page)) == is_reported

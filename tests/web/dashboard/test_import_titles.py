@@ -15,7 +15,7 @@ from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard.imports.table import PART_ROWS
-from urlshortener.web.dashboard.imports.titles import MAX_NEW_TITLES
+from urlshortener.web.dashboard.imports.updates import MAX_UPDATES
 
 
 def previewed_titles(page: httpx.Response) -> str:
@@ -100,16 +100,16 @@ async def test_a_long_table_says_that_later_titles_are_not_compared(browser: htt
 
 
 async def test_many_titles_are_shown_and_updated_in_steps(browser: httpx.AsyncClient, clock: Clock) -> None:
-    rows = "".join(f"example.com/,link{number},{{0}}\n" for number in range(MAX_NEW_TITLES + 5))
+    rows = "".join(f"example.com/,link{number},{{0}}\n" for number in range(MAX_UPDATES + 5))
     await create(browser, TableForm((await check(browser, "url,code,title\n" + rows.format("Old"))).text).fields)
     page = await check(browser, "url,code,title\n" + rows.format("New"))
     clock.advance(minutes=1)
-    for count in (MAX_NEW_TITLES, 5):
+    for count in (MAX_UPDATES, 5):
         assert text_of(page).count("Saved title: Old") == count
         page = await update_titles(browser, page)
         assert f"{count} titles were updated." in text_of(page)
     assert "Saved title" not in text_of(page)
-    assert f"admin changed the titles of {MAX_NEW_TITLES + 5} links" in text_of(await browser.get("/ui/activity"))
+    assert f"admin changed the titles of {MAX_UPDATES + 5} links" in text_of(await browser.get("/ui/activity"))
 
 
 @pytest.mark.parametrize(("saved", "sent"), [("a\r\nb", "a\nb"), ("a\rb", "ab")])

@@ -20,6 +20,10 @@ def arguments_of(command: str) -> list[str]:
     return shlex.split(html.unescape(command).replace("\\\n", ""))
 
 
+def role_of(page: httpx.Response, name: str) -> str:
+    return str(re.findall(rf'(?s)"Role of {name}">.*?value="(\w+)" selected', page.text)[0])
+
+
 async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncClient) -> None:
     created = await browser.post("/ui/keys", data={"name": "Newsletter", "role": "viewer", "end": "2030-12-31"})
     [ending] = set(re.findall(r"us_\w{33}(\w{4})\b", created.text))
@@ -27,7 +31,7 @@ async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncCl
     page = await browser.get("/ui/keys")
     assert "us_" not in page.text
     assert 'href="http://s.example/docs"' in page.text
-    assert f"Newsletter …{ending} · Viewer" in text_of(page)
+    assert f"Newsletter …{ending}" in text_of(page) and role_of(page, "Newsletter") == "viewer"
     assert "created Nov 23, 2026 by admin, never used, valid until Dec 31, 2030" in text_of(page)
     [key] = re.findall('name="revoke" value="([^"]*)"', page.text)
     assert f"Revoke the key “Newsletter …{ending}”?" in text_of(await browser.post("/ui/keys", data={"revoke": key}))
@@ -60,12 +64,14 @@ async def test_the_command_beside_a_new_key_creates_a_link(
     assert (await shortener.post(url, headers=headers, content=body)).status_code == 201
 
 
-async def test_the_examples_change_a_link_and_read_its_clicks(
+async def test_the_examples_list_and_change_a_link_and_read_its_clicks(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient, analytics: httpx.AsyncClient
 ) -> None:
-    await shorten(browser, "https://example.com/", code="CODE")
+    await shorten(browser, "https://example.com/", code="CODE", tags="TAG")
     commands = re.findall('class="command"><code>(.*?)</code>', (await browser.get("/ui/keys")).text, re.DOTALL)
-    _, change, read = (arguments_of(command.replace("KEY", API_KEY)) for command in commands)
+    _, listed, change, read = (arguments_of(command.replace("KEY", API_KEY)) for command in commands)
+    found = await shortener.get(listed[1], headers={"X-Api-Key": API_KEY})
+    assert [link["code"] for link in found.json()["items"]] == ["CODE"]
     _, _, method, url, _, key, _, content_type, _, body = change
     headers = dict(header.split(": ") for header in (key, content_type))
     changed = await shortener.request(method, url, headers=headers, content=body)
@@ -84,7 +90,7 @@ async def replacement_form(browser: httpx.AsyncClient, name: str) -> dict[str, s
     """Press "Replace" for a key, and return the fields of the form."""
     [url] = re.findall(f'href="([^"]+)" aria-label="Replace {re.escape(name)}"', (await browser.get("/ui/keys")).text)
     page = await browser.get(url)
-    [role] = re.findall(r'value="(\w+)" selected', page.text)
+    [role] = re.findall(r'value="(\w+)" selected', page.text.partition("Existing keys")[0])
     return dict(re.findall(r'name="(name|end|replaces)"[^>]* value="([^"]*)"', page.text), role=role)
 
 
@@ -143,9 +149,20 @@ async def test_the_last_use_of_a_key_is_shown_before_it_is_revoked(
 
 async def test_a_key_that_only_creates_links_gets_no_examples_that_would_fail(browser: httpx.AsyncClient) -> None:
     page = await browser.post("/ui/keys", data={"name": "Shop", "role": "creator"})
-    assert re.search(r"Shop …\w{4} · Creator", text_of(page))
+    assert role_of(page, "Shop") == "creator"
     assert "create a test link" in page.text
     assert follow(page, "Links") == "/ui?created_by=key+Shop"
     assert "-X PATCH" not in page.text and "/api/v1/analytics" not in page.text
     assert "created key Shop with the role Creator" in text_of(await browser.get("/ui/activity"))
     assert 'value="creator"' not in (await browser.get("/ui/people")).text
+
+
+async def test_the_role_of_a_key_can_be_changed_until_it_is_revoked(browser: httpx.AsyncClient) -> None:
+    created = await browser.post("/ui/keys", data={"name": "Shop", "role": "creator"})
+    [key] = re.findall('name="change" value="([^"]*)"', created.text)
+    page = await browser.post("/ui/keys", data={"change": key, "role": "editor"}, follow_redirects=True)
+    assert role_of(page, "Shop") == "editor" and "Saved." in text_of(page)
+    assert (await browser.post("/ui/keys", data={"change": key, "role": "owner"})).status_code == 422
+    assert role_of(await browser.get("/ui/keys"), "Shop") == "editor"
+    await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"})
+    assert "has been revoked" in text_of(await browser.post("/ui/keys", data={"change": key, "role": "admin"}))

@@ -510,3 +510,11 @@ async def test_people_who_cannot_create_api_keys_are_told_how_to_get_one(
     has_menu_entry = 'href="/ui/account#api"' in (await browser.get("/ui")).text
     has_advice = "ask an admin to create an API key" in (await browser.get("/ui/account")).text
     assert has_menu_entry == has_advice == (role is not Role.ADMIN)
+
+
+@pytest.mark.parametrize(("role", "next_role"), [("viewer", "viewer"), ("admin", "editor")])
+async def test_the_next_invitation_keeps_only_a_lower_role(
+    browser: httpx.AsyncClient, role: str, next_role: str
+) -> None:
+    page = await browser.post("/ui/people", data={"email": "ana@example.org", "role": role})
+    assert re.findall(r'value="(\w+)" selected', page.text)[0] == next_role

@@ -105,7 +105,7 @@ class BlockedDomainsPage:
         listed = await self._store.list(principal, _DOMAINS_ON_A_PAGE + 1, start)
         link_count = await self._count_links(principal, LinkFilter(domain=domain)) if domain else 0
         disabled, was_unblocked = LinkFilter(domain=domain, state=DISABLED), "unblocked" in request.query_params
-        parent = _parent_of(domain) if blocking_domain and not self._store.current.find(_parent_of(domain)) else ""
+        parent = _parent_of(domain) if not self._store.current.find(_parent_of(domain)) else ""
         parent_count = await self._count_links(principal, LinkFilter(domain=parent)) if parent else None
         return await render(
             "blocked_domains.html",

@@ -1,4 +1,4 @@
-"""The page on which admins create, replace and revoke API keys."""
+"""The page on which admins create, change, replace and revoke API keys."""
 
 import re
 import shlex
@@ -11,7 +11,7 @@ from starlette.responses import Response
 
 from urlshortener.accounts.api_keys import MAX_NAME_LENGTH, ApiKey, ApiKeys
 from urlshortener.accounts.credentials import CredentialFinder
-from urlshortener.errors import InvalidRequest
+from urlshortener.errors import InvalidBody, InvalidRequest, NotFound
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import KEYS
@@ -51,10 +51,12 @@ class KeyPages:
         return await self._page(request, principal, {}, replaces=request.query_params.get("replaces", ""))
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Create or revoke a key."""
+        """Create or revoke a key, or change its role."""
         form = await read_form(request)
         if "revoke" in form:
             return await self._revoke(principal, form, reader_zone(request))
+        if "change" in form:
+            return await self._change_role(principal, form)
         replaces = form.get("replaces", "")
         try:
             role = Role(form["role"]) if form.get("role") in KEY_ROLE_DESCRIPTIONS else Role.VIEWER
@@ -63,6 +65,14 @@ class KeyPages:
         except InvalidRequest as error:
             return await self._page(request, principal, form, replaces=replaces, error=error)
         return await self._page(request, principal, {}, replaces=replaces, secret=secret, role=role)
+
+    async def _change_role(self, principal: Principal, form: Mapping[str, str]) -> Response:
+        key_id = parse_id(form["change"])
+        if form.get("role") not in KEY_ROLE_DESCRIPTIONS:
+            raise InvalidBody(Message("The form is not complete."))
+        if not await self._keys.change_role(principal, key_id, Role(form["role"])):
+            raise NotFound(Message("The key has been revoked."))
+        return redirect(f"{KEYS}?saved={key_id}")
 
     async def _revoke(self, principal: Principal, form: Mapping[str, str], zone: tzinfo) -> Response:
         """Revoke a key after a confirmation. Then return to the page that sent the form."""
@@ -105,6 +115,7 @@ class KeyPages:
             form={"name": "", "end": "", "role": Role.CREATOR, **form},
             errors=error_messages(error, ("name", "role", "end")),
             secret=secret,
+            saved=request.query_params.get("saved", ""),
             revoked=revoked,
             credentials=revoked and await self._credentials.find(principal, revoked),
             keys=keys,
@@ -119,6 +130,7 @@ class KeyPages:
             example=_example(origin, key, role),
             general_example=_example(origin, "KEY", Role.EDITOR),
             change_example=_curl(f"{origin}/api/v1/urls/CODE", key, '{"url": "https://example.com/new"}', "PATCH"),
+            list_example=_curl(f"{origin}/api/v1/urls?tag=TAG", key),
             clicks_example=_curl(f"{origin}/api/v1/analytics/CODE", key),
             zone=reader_zone(request),
             now=self._now(),

@@ -80,7 +80,7 @@ class PeoplePages:
             else Message("This person gets the role %(role)s.", role=ROLE_NAMES[role or Role.EDITOR])
         )
         invitation = _Invitation(link, normalise_email(email), role_note, is_repeated=bool(known))
-        return await self._page(request, principal, {}, invitation)
+        return await self._page(request, principal, {"role": role} if role is Role.VIEWER else {}, invitation)
 
     async def _remove(self, principal: Principal, form: Mapping[str, str]) -> Response:
         """Remove a person after a confirmation. Then return to the page that sent the form."""

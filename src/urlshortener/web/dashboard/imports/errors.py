@@ -14,7 +14,8 @@ from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import unescape_formula
-from urlshortener.web.dashboard.imports.table import COLUMNS, LinkTable
+from urlshortener.web.dashboard.imports.columns import COLUMNS
+from urlshortener.web.dashboard.imports.table import LinkTable
 from urlshortener.web.dashboard.link_form import (
     error_message,
     numbered_codes,

@@ -18,26 +18,28 @@ from urlshortener.errors import (
     Unavailable,
 )
 from urlshortener.links.service import LinkService
+from urlshortener.links.url_parameters import removed_parts
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.forms import read_parts
+from urlshortener.web.dashboard.imports.columns import COLUMNS
 from urlshortener.web.dashboard.imports.errors import RowErrors, describe_errors, find_repeated_codes
 from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import (
     ADVICE,
-    COLUMNS,
     MAX_ADDED_TAGS_LENGTH,
     PART_ROWS,
     LinkTable,
 )
-from urlshortener.web.dashboard.imports.titles import (
-    MAX_NEW_TITLES,
-    NewTitle,
-    TitleUpdateResult,
+from urlshortener.web.dashboard.imports.updates import (
+    MAX_UPDATES,
+    Update,
+    UpdateResult,
+    find_new_targets,
     find_new_titles,
-    save_titles,
+    save_updates,
 )
 from urlshortener.web.dashboard.link_form import as_tag, taken_code_error
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
@@ -58,7 +60,7 @@ class ImportPages:
     user has chosen to create only the valid links, rows with errors are collected instead, and shown at the end.
 
     A row is skipped if a link with the same code and target exists, so a table can be extended and imported again.
-    The titles of these links are updated only on request.
+    Titles and targets of existing links are updated only on request.
 
     Each row has an idempotency key, so that submitting the table again does not create a link twice.
     """
@@ -103,39 +105,41 @@ class ImportPages:
         state: ImportState,
         errors: Mapping[int, InvalidRequest],
         *,
-        updated: TitleUpdateResult | None = None,
+        updated: tuple[str, UpdateResult] | None = None,
         nothing_created: bool = False,
     ) -> Response:
-        """Show a table with its errors, its duplicates and the titles that differ from those of existing links."""
+        """Show a table with its errors, its duplicates and the values that differ from those of existing links."""
         new, _ = await _read_rows(request, table)
         found = await self._find_duplicates(request, principal, new)
         keys = state.idempotency_keys(table.first_part())
         # After going back in the browser, a row's own link is not a duplicate.
         used = await self._links.find_used_keys(principal, [keys[position] for position in found]) if found else ()
         duplicates = {each: code for each, code in found.items() if each not in errors and keys[each] not in used}
-        existing, own_hosts = _existing_codes(errors), self._public_url.own_hosts(request.scope)
+        own_hosts = self._public_url.own_hosts(request.scope)
         return await _table_page(
             table,
             state,
             errors=await describe_errors(self._links, principal, table, _errors_to_correct(errors), own_hosts),
-            existing=existing,
+            existing=_existing_codes(errors),
             duplicates=duplicates,
-            new_titles=await find_new_titles(self._links, principal, new, existing),
+            new_titles=await find_new_titles(self._links, principal, new, errors),
+            new_targets=await find_new_targets(self._links, principal, new, errors),
             updated=updated,
             nothing_created=nothing_created,
             created=await self._links.count_created(principal, state.key_prefix) if state.done else 0,
         )
 
-    async def _update_titles(
-        self, request: Request, principal: Principal, table: LinkTable, state: ImportState, previewed: Collection[str]
+    async def _update_links(
+        self, request: Request, principal: Principal, table: LinkTable, state: ImportState, texts: Mapping[str, bytes]
     ) -> Response:
-        """Give existing links the titles of their rows, and show the table again."""
+        """Give existing links the titles or the targets of their rows, and show the table again."""
+        button, find = ("titles", find_new_titles) if "titles" in texts else ("targets", find_new_targets)
         new, _ = await _read_rows(request, table)
-        errors = await self._check(request, principal, table)
-        titles = await find_new_titles(self._links, principal, new, _existing_codes(errors))
+        updates = await find(self._links, principal, new, await self._check(request, principal, table))
         own_hosts = self._public_url.own_hosts(request.scope)
-        updated = await save_titles(self._links, principal, titles.values(), previewed, own_hosts)
-        return await self._preview(request, principal, table, state, errors, updated=updated)
+        result = await save_updates(self._links, principal, updates.values(), _words(texts[button]), own_hosts)
+        errors = await self._check(request, principal, table)  # a row whose target was saved has no conflict any more
+        return await self._preview(request, principal, table, state, errors, updated=(button, result))
 
     async def _find_duplicates(
         self, request: Request, principal: Principal, new: Mapping[int, NewLink]
@@ -162,7 +166,7 @@ class ImportPages:
     async def _submit_checked(
         self, request: Request, principal: Principal, fields: Sequence[tuple[str, bytes]], texts: Mapping[str, bytes]
     ) -> Response:
-        """Create the links of a table that was checked, check it again, update titles, or return to its text."""
+        """Create the links of a table that was checked, check it again, update links, or return to its text."""
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
         state = ImportState.parse(_decode(texts["id"]))
         wants_preview = table.is_reassigned or bool(texts.keys() & {"check", "remove", "remove_repeated"})
@@ -179,8 +183,8 @@ class ImportPages:
             if wants_preview:
                 errors = await self._check(request, principal, table)
                 return await self._preview(request, principal, table, state, errors)
-            if "titles" in texts:
-                return await self._update_titles(request, principal, table, state, _words(texts["titles"]))
+            if "titles" in texts or "targets" in texts:
+                return await self._update_links(request, principal, table, state, texts)
             checksums_to_skip = _words(texts.get("finish", b""))
             return await self._submit_part(
                 request, principal, table, state, only_valid=only_valid, checksums_to_skip=checksums_to_skip
@@ -356,16 +360,20 @@ async def _table_page(
     errors: RowErrors = RowErrors(),  # noqa: B008 (a frozen value)
     existing: Mapping[int, str] | None = None,
     duplicates: Mapping[int, str] | None = None,
-    new_titles: Mapping[int, NewTitle] | None = None,
-    updated: TitleUpdateResult | None = None,
+    new_titles: Mapping[int, Update] | None = None,
+    new_targets: Mapping[int, Update] | None = None,
+    updated: tuple[str, UpdateResult] | None = None,
     nothing_created: bool = False,
     created: int = 0,
 ) -> Response:
     """Show the first part of a table.
 
     `duplicates` has the codes of links with the same target as a row. `created` counts the links of earlier parts.
-    `nothing_created` means that the user has tried to create the links, but none were created.
+    `nothing_created` means that the user has tried to create the links, but none were created. `updated` has the name
+    of the button that has just updated links, and the result.
     """
+    new_targets = new_targets or {}
+    removed = {part for link, change in new_targets.values() for part in removed_parts(link.target, str(change.target))}
     repeated = await asyncio.to_thread(lambda: table.repeated_rows)
     return await render(
         "import_table.html",
@@ -381,7 +389,9 @@ async def _table_page(
         filled_columns=await asyncio.to_thread(lambda: table.filled_columns),
         existing=existing or {},
         new_titles=new_titles or {},
-        max_new_titles=MAX_NEW_TITLES,
+        new_targets=new_targets,
+        removed_parts=sorted(removed),
+        max_updates=MAX_UPDATES,
         updated=updated,
         count=await asyncio.to_thread(sum, map(any, table.rows)),
         shown=_SHOWN_ROWS,

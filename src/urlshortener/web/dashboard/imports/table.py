@@ -15,14 +15,14 @@ from datetime import tzinfo
 import msgspec
 
 from urlshortener.errors import InvalidBody, InvalidRequest
-from urlshortener.field_synonyms import find, plain_name
 from urlshortener.links.tags import split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
-from urlshortener.transfer.csv_reader import MAX_COLUMNS, TableRow, read_table
-from urlshortener.transfer.spreadsheet import format_rows, match_columns, read_links, redundant_columns, unknown_columns
+from urlshortener.transfer.csv_reader import MAX_COLUMNS, read_table
+from urlshortener.transfer.spreadsheet import format_rows, read_links
+from urlshortener.web.dashboard.imports.columns import COLUMNS, LINK_COLUMNS, OTHER_URL_NAMES, read_cells
 from urlshortener.web.dashboard.link_form import with_scheme
-from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters, parameters_of
+from urlshortener.web.dashboard.utm_parameters import add_parameters
 from urlshortener.web.translation import translate
 
 MAX_ROWS = 100_000
@@ -31,42 +31,8 @@ PART_ROWS = 1_000
 MAX_ADDED_TAGS_LENGTH = 256
 ADVICE = Message("To create more, use the command `urlshortener import`.")
 
-_LINK_COLUMNS = {
-    "url": Message("Target URL"),
-    "code": Message("Short link (code)"),
-    "title": Message("Title"),
-    "tags": Message("Tags"),
-    "note": Message("Note"),
-    "starts_at": Message("Valid from"),
-    "expires_at": Message("Valid until"),
-    "expired_url": Message("Target after expiry"),
-    "forward_query": Message("Tracking parameters"),
-    "forward_path": Message("Subpages"),
-    "enabled": Message("Enabled"),
-}
-COLUMNS = {**_LINK_COLUMNS, **{name: label for name, (label, _) in PARAMETERS.items()}}
-"""The label of each column. UTM parameters have columns of their own, so that correcting a URL does not remove them."""
-
 _ALWAYS_SHOWN = ("url", "code", "title", "tags")
 _FORMER = "former_"  # with its old name, a column would be used again after "Edit as text"
-_OTHER_URL_NAMES = ("ziel", "ziel-url", "zieladresse", "zielseite", "リンク先")
-_AMBIGUOUS_NAMES = {
-    **dict.fromkeys(("source", "channel", "quelle", "kanal"), "utm_source"),
-    "medium": "utm_medium",
-    **dict.fromkeys(("campaign", "kampagne"), "utm_campaign"),
-}
-# Names that people use instead of the translated labels.
-_OTHER_LABELS = {
-    **dict.fromkeys(("kurzlink", "kurzname", "kürzel", "短縮リンク"), "code"),
-    **dict.fromkeys(("bezeichnung", "名称"), "title"),
-    **dict.fromkeys(("schlagwort", "schlagwörter", "schlagworte"), "tags"),
-    **dict.fromkeys(("bemerkung", "kommentar", "備考"), "note"),
-}
-_DATE_NAMES = {
-    **dict.fromkeys(("start", "startdate", "firstday", "validfrom"), "starts_at"),
-    **dict.fromkeys(("end", "enddate", "lastday", "expirydate", "validuntil"), "expires_at"),
-}
-_LIKELY_CODE = re.compile("[a-z0-9_-]*")  # a column "Name" with other cells may contain names of people
 # A comma or a semicolon in the first line could be mistaken for the separator.
 _PLAIN_URL = re.compile("https?://[^,;]+", re.IGNORECASE)
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
@@ -101,22 +67,16 @@ class LinkTable:
             raise InvalidBody(
                 Message("This is not a CSV file. Copy the cells and paste them here, or save the table as CSV.")
             )
-        table = read_table(io.BytesIO(content), _OTHER_URL_NAMES)
+        table = read_table(io.BytesIO(content), OTHER_URL_NAMES)
         rows = list(itertools.islice(table.rows, MAX_ROWS + 1))
         if not rows:
             raise InvalidBody(Message("There are no rows below the names of the columns."))
         if len(rows) > MAX_ROWS:
             raise InvalidBody(Message("The table has more than %(max)s links. %(advice)s", max=MAX_ROWS, advice=ADVICE))
-        names = _with_url(_with_field_names(table.names, rows), rows)
-        unknown = {*unknown_columns(names), *redundant_columns(names)}
-        fields = match_columns(["" if name in unknown else name for name in names])
-        parameters = _parameter_columns(names, rows)
-        values = [_values(fields, names, parameters, row) for row in rows]
+        values, unused, warnings = read_cells(table, rows)
         columns = [name for name in COLUMNS if name in _ALWAYS_SHOWN or any(each.get(name) for each in values)]
         cells = [[each.get(name, "") for name in columns] for each in values]
-        all_columns = itertools.zip_longest(names, *(row.cells[: len(names)] for row in rows), fillvalue="")
-        unused = [column for column in all_columns if column[0] in unknown and column[0] not in parameters]
-        return cls(columns, cells, [row.number for row in rows], unused, list(_without_name(names, rows)))
+        return cls(columns, cells, [row.number for row in rows], unused, warnings)
 
     @classmethod
     def from_form(cls, fields: Iterable[tuple[str, str]]) -> "LinkTable":
@@ -239,7 +199,7 @@ class LinkTable:
 
     def _with_parameters_in_urls(self) -> Iterable[Sequence[str]]:
         """Yield the header and the rows. The values of the UTM columns are moved into the URLs."""
-        columns = [name for name in self.columns if name in _LINK_COLUMNS]
+        columns = [name for name in self.columns if name in LINK_COLUMNS]
         yield columns
         for row in self.rows:
             cells = dict(zip(self.columns, row, strict=True))
@@ -308,85 +268,6 @@ def _replace_column(cells: dict[str, list[str]], field: str, column: list[str]) 
 def _label_of_unused(name: str) -> str:
     label = name.startswith(_FORMER) and COLUMNS.get(name.removeprefix(_FORMER))
     return translate(Message("Previously “%(column)s”", column=label)) if label else name
-
-
-def _parameter_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Mapping[str, str]:
-    """Return the campaign parameter of each column that has one, such as `UTM Source` or `Campaign source`.
-
-    A name such as `Source` may mean something else, so it is used only if there is another campaign column.
-    """
-    known = {text.lower(): name for name, (label, _) in PARAMETERS.items() for text in (name, label, translate(label))}
-    found = {name: known.get(name.lower()) or known.get(name.lower().replace(" ", "_")) for name in names}
-    explicit = {name: parameter for name, parameter in found.items() if parameter}
-    columns = dict(explicit)
-    words = [name.lower() for name in names]
-    for word, parameter in _AMBIGUOUS_NAMES.items():
-        if word in words and parameter not in columns.values():
-            place = words.index(word)
-            # In a table of redirects, the column `Source` has paths or URLs.
-            cells = (cell for row in rows for cell in row.cells[place : place + 1])
-            if word not in ("source", "quelle") or not any("/" in cell for cell in cells):
-                columns[names[place]] = parameter
-    return columns if len(columns) > 1 else explicit
-
-
-def _values(
-    fields: Sequence[str | None], names: Sequence[str], parameters: Mapping[str, str], row: TableRow
-) -> Mapping[str | None, str]:
-    """Return the cells of a row by their field. `parameters` is the result of `_parameter_columns`."""
-    values = dict(zip(fields, row.cells, strict=False))
-    present = parameters_of(values.get("url", "")) if parameters else {}
-    for name, cell in zip(names, row.cells, strict=False):
-        # A column with an ambiguous name does not replace a parameter of the URL.
-        if name in parameters and not (name.lower() in _AMBIGUOUS_NAMES and parameters[name] in present):
-            values[parameters[name]] = cell
-    return values
-
-
-def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[str]:
-    """Replace the labels of the page with the names of their fields, unless the table already has that field."""
-    unknown = unknown_columns(names)
-    missing = [column for column in _LINK_COLUMNS if not any(find(name, [column]) for name in names)]
-    labels = [*_LINK_COLUMNS.items(), ("code", Message("Code"))]
-    by_label = {translate(label).lower(): column for column, label in labels}
-    fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}
-    has_title = "title" in map(plain_name, names)
-    for place, name in enumerate(names):
-        cells = (cell for row in rows for cell in row.cells[place : place + 1])
-        if has_title and plain_name(name) == "name" and all(map(_LIKELY_CODE.fullmatch, cells)):
-            fields[name] = "code"
-        elif (other := _OTHER_LABELS.get(name.lower())) and other not in fields.values():
-            has_urls = other == "code" and any("/" in cell for cell in cells)
-            fields[name] = None if has_urls else other
-    renamed: list[str] = []
-    for name in names:
-        field = fields.get(name)
-        renamed.append(field if field and field in missing and field not in renamed else name)
-    return renamed
-
-
-def _with_url(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[str]:
-    """Detect a missing `url` column: it is the only column with a URL in the first row, if there is one."""
-    unknown = unknown_columns(names)
-    try:
-        match_columns([name for name in names if name not in unknown])
-    except InvalidBody as error:
-        places = [place for place, cell in enumerate(rows[0].cells) if cell.lower().startswith(("http://", "https://"))]
-        if error.field == "url" and len(places) == 1 and places[0] < len(names):
-            return ["url" if place == places[0] else name for place, name in enumerate(names)]
-    return names
-
-
-def _without_name(names: Sequence[str], rows: Sequence[TableRow]) -> Iterable[str]:
-    """Yield a sentence if there is text in columns without a name."""
-    for row in rows:
-        for name, cell in itertools.zip_longest(names, row.cells, fillvalue=""):
-            if cell and not name:
-                yield Message(
-                    "“%(text)s” is in a column without a name. Cells that contain the separator must be quoted.",
-                    text=cell[:64],
-                )
-                return
 
 
 def _complete(link: NewLink | InvalidRequest, added_tags: Sequence[str]) -> NewLink | InvalidRequest:

@@ -78,6 +78,8 @@ async def show_target_form(
         keep_parameters=bool(form.get("keep_parameters")),
         previews={link.code: describe_url_change(link.target, new) for link, new in changes},
         removed=sorted({part for link, new in changes for part in removed_parts(link.target, new)}),
+        has_inactive_links=any(not link.enabled or (link.expires_at and link.expires_at <= now) for link in links),
+        now=now,
         is_suggested="suggested_target" in form,
         is_preview_outdated="previewed_target" in form,
         previous_target=await _find_previous_target(service, principal, links) if can_suggest else "",

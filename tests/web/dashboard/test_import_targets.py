@@ -1,0 +1,107 @@
+"""A table that is imported again can change the targets of its links."""
+
+import re
+
+import httpx
+import pytest
+
+from tests.web.conftest import Links
+from tests.web.dashboard.imports import Fields, TableForm, check, corrected, create, send
+from tests.web.dashboard.pages import shorten, text_of
+from tests.web.dashboard.undo import NO_HOSTS
+from urlshortener.links.link import Change
+from urlshortener.principal import ADMIN
+from urlshortener.web.dashboard.imports.updates import MAX_UPDATES
+
+OLD, NEW = "https://example.com/old", "https://example.com/new"
+
+
+async def change_targets(
+    browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None
+) -> httpx.Response:
+    [keys] = re.findall('name="targets" value="([^"]*)"', page.text)
+    return await send(browser, fields or TableForm(page.text).fields, targets=keys)
+
+
+async def saved_targets(links: Links) -> dict[str, str]:
+    return {link.code: link.target for link in (await links.service.list(ADMIN, 10)).links}
+
+
+async def test_an_edited_export_changes_the_targets_on_request(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, OLD, code="ant")
+    await shorten(browser, "https://example.com/bee", code="bee")
+    page = await check(browser, (await browser.get("/ui/links.csv")).text.replace(OLD, NEW))
+    assert "Change the target of 1 existing link" in text_of(page)
+    await send(browser, TableForm(page.text).fields)  # the button that creates links
+    assert (await saved_targets(links))["ant"] == OLD
+    assert "Import finished 1 target was changed." in text_of(await change_targets(browser, page))
+    assert await saved_targets(links) == {"ant": NEW, "bee": "https://example.com/bee"}
+    assert "There were no new targets to save." in text_of(await change_targets(browser, page))
+
+
+async def test_titles_and_new_links_are_offered_after_the_targets(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, OLD, code="ant")
+    page = await change_targets(browser, await check(browser, f"url,code,title\n{NEW},ant,Ant\n{NEW},bee,Bee"))
+    assert await saved_targets(links) == {"ant": NEW}
+    assert "Update 1 title" in text_of(page)
+    assert [row["code"] for row in await create(browser, TableForm(page.text).fields)] == ["bee"]
+
+
+async def test_the_preview_lists_the_parameters_that_would_be_lost(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, f"{OLD}?utm_source=mail&utm_campaign=spring", code="ant")
+    page = await check(browser, f"url,code,utm_source\n{NEW},ant,poster")
+    assert re.findall(r"will be removed: ([\w, ]+)<", page.text) == ["utm_campaign"]
+    await change_targets(browser, page)
+    assert await saved_targets(links) == {"ant": f"{NEW}?utm_source=poster"}
+
+
+@pytest.mark.parametrize(
+    "rows",
+    [
+        f"{NEW},ANT",
+        f"{NEW},ant\n{NEW}er,ant",
+        f"{NEW},ant\n{OLD},Ant",
+        f"{NEW},ant\nftp://a,ant",
+        "ftp://a,ant",
+        f"{NEW},bee",
+    ],
+    ids=["other case", "two new targets", "also the saved target", "also an invalid target", "invalid", "deleted"],
+)
+async def test_no_change_is_offered_for_an_unclear_or_invalid_row(
+    browser: httpx.AsyncClient, links: Links, rows: str
+) -> None:
+    for code in ("ant", "bee"):
+        await shorten(browser, OLD, code=code)
+    await links.service.delete(ADMIN, "bee")
+    page = await check(browser, f"url,code\n{rows}")
+    assert "cannot be created yet" in text_of(page) and 'name="targets"' not in page.text
+
+
+async def test_a_link_that_was_changed_after_the_preview_keeps_its_target(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await shorten(browser, OLD, code="ant")
+    page = await check(browser, f"url,code\n{NEW},ant")
+    await links.service.update(ADMIN, "ant", Change(target="https://example.com/colleague"), NO_HOSTS)
+    assert "No targets were changed. 1 link has changed" in text_of(await change_targets(browser, page))
+    assert await saved_targets(links) == {"ant": "https://example.com/colleague"}
+
+
+async def test_a_code_that_was_typed_after_the_preview_changes_no_link(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    for code in ("ant", "bee"):
+        await shorten(browser, OLD, code=code)
+    page = await check(browser, f"url,code\n{NEW},ant")
+    await change_targets(browser, page, corrected(page, "ant", "bee"))
+    assert await saved_targets(links) == {"ant": OLD, "bee": OLD}
+
+
+async def test_many_targets_are_changed_in_steps(browser: httpx.AsyncClient) -> None:
+    table = "url,code\n" + "".join(f"{OLD},link{number}\n" for number in range(MAX_UPDATES + 5))
+    await create(browser, TableForm((await check(browser, table)).text).fields)
+    page = await check(browser, table.replace(OLD, NEW))
+    for count in (MAX_UPDATES, 5):
+        page = await change_targets(browser, page)
+        assert f"{count} targets were changed." in text_of(page)
+    assert "Import finished" in text_of(page)
