@@ -392,3 +392,23 @@ def test_the_preview_of_a_wide_table_shows_whole_cells_and_errors(
         assert page.evaluate("document.documentElement.scrollWidth") == width
         assert page.locator("#expires_at-0-error").evaluate("error => error.offsetWidth") > 150
         check_accessibility(page)
+
+
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_a_table_changes_targets_but_not_with_enter(chromium: Browser, system: System, has_scripts: bool) -> None:
+    codes = [create_link(system) for _ in range(2)]
+    with new_page(chromium, java_script_enabled=has_scripts) as page:
+        page.set_viewport_size({"width": 360, "height": 800})
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.locator("#table").fill("url,code\n" + "".join(f"example.com/moved,{code}\n" for code in codes))
+        page.get_by_role("button", name="Preview the import").click()
+        expect(page.get_by_text("Will be:")).to_have_count(2)
+        if has_scripts:
+            assert page.evaluate("document.documentElement.scrollWidth") == 360
+            check_accessibility(page)
+        page.locator("#url-0").press("Enter")
+        expect(page.get_by_text("2 links cannot be created yet")).to_be_visible()
+        page.get_by_role("button", name="Change the targets of 2 existing links").click()
+        expect(page.get_by_text("2 targets were changed.")).to_be_visible()
+    assert httpx.get(f"{system.shortener}/{codes[0]}", timeout=5).headers["Location"] == "https://example.com/moved"

@@ -289,14 +289,39 @@ async def test_an_unknown_column_with_urls_is_used_and_named(browser: httpx.Asyn
 async def test_the_user_chooses_between_two_columns_with_urls(browser: httpx.AsyncClient, title: str) -> None:
     page = await check(browser, f"Alt;Neu;title\nhttps://old.example/;https://new.example/;{title}")
     assert "Several columns contain URLs" in text_of(page) and values_of(page, "url") == [""]
+    assert "Check the import" in text_of(page) and "No errors found" not in text_of(page)
+    assert "https://old.example/" in (await send(browser, TableForm(page.text).fields, back="yes")).text
     page = await send(browser, [*TableForm(page.text).fields, ("column-1", "url")], check="yes")
     [link] = await create(browser, TableForm(page.text).fields)
     assert (link["url"], link["title"]) == ("https://new.example/", title)
 
 
-async def test_a_first_row_with_a_link_is_not_used_as_the_header(browser: httpx.AsyncClient) -> None:
-    page = await check(browser, "example.com/a;ant\nhttps://example.com/b;bee")
-    assert "must contain the names of the columns" in text_of(page)
+@pytest.mark.parametrize(
+    "table",
+    [
+        "Ziel;Webseite\nLeads;https://example.com/",
+        "Ziel;Zielseite\nLeads;https://example.com/",
+        "product.url;product.name\nhttps://example.com/;Booking.com",
+        "Webseite;Datei\nhttps://example.com/;a.pdf\nfolgt;b.pdf\nfolgt;c.pdf",
+        "Kurzlink;Wohin\nhttps://bit.ly/a;https://example.com/",
+    ],
+)
+async def test_other_columns_are_not_mistaken_for_the_targets(browser: httpx.AsyncClient, table: str) -> None:
+    assert values_of(await check(browser, table), "url")[0] == "https://example.com/"
+
+
+@pytest.mark.parametrize(
+    "table",
+    [
+        "example.com/a;ant\nhttps://example.com/b;bee",
+        "code;title\nant;Node.js",
+        "code;expired_url\nant;https://example.com/",
+        "Kurzlink;Titel\nbit.ly/a;Ant",
+        ";;title\nhttps://old.example/;https://new.example/;Ant",
+    ],
+)
+async def test_a_table_without_a_header_or_targets_is_rejected(browser: httpx.AsyncClient, table: str) -> None:
+    assert "must contain the names of the columns" in text_of(await check(browser, table))
 
 
 async def test_text_above_the_header_is_reported(browser: httpx.AsyncClient) -> None:

@@ -19,6 +19,7 @@ def suggestions(page: httpx.Response) -> list[str]:
     [
         (["Spring coats"], ["spring-coats"]),
         (["cat"], ["cat-3"]),
+        (["https://bit.ly/Ab1", "localhost:8080/dog/", "spring/sale"], ["Ab1", "dog", "spring-sale"]),
         (["CAT"], ["CAT-3"]),
         (["Cat!"], ["cat-3"]),
         (["cat", "Cat!", "cat-3"], ["cat-4", "cat-5"]),

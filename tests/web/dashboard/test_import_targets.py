@@ -1,16 +1,18 @@
 """A table that is imported again can change the targets of its links."""
 
 import re
+from datetime import timedelta
 
 import httpx
 import pytest
 
-from tests.web.conftest import Links
+from tests.web.conftest import Clock, Links
 from tests.web.dashboard.imports import Fields, TableForm, check, corrected, create, send
 from tests.web.dashboard.pages import shorten, text_of
 from tests.web.dashboard.undo import NO_HOSTS
 from urlshortener.links.link import Change
 from urlshortener.principal import ADMIN
+from urlshortener.web.dashboard.imports.table import PART_ROWS
 from urlshortener.web.dashboard.imports.updates import MAX_UPDATES
 
 OLD, NEW = "https://example.com/old", "https://example.com/new"
@@ -55,25 +57,25 @@ async def test_the_preview_lists_the_parameters_that_would_be_lost(browser: http
     assert await saved_targets(links) == {"ant": f"{NEW}?utm_source=poster"}
 
 
-@pytest.mark.parametrize(
-    "rows",
-    [
-        f"{NEW},ANT",
-        f"{NEW},ant\n{NEW}er,ant",
-        f"{NEW},ant\n{OLD},Ant",
-        f"{NEW},ant\nftp://a,ant",
-        "ftp://a,ant",
-        f"{NEW},bee",
-    ],
-    ids=["other case", "two new targets", "also the saved target", "also an invalid target", "invalid", "deleted"],
-)
+UNCLEAR_ROWS = {
+    "other case": f"{NEW},ANT",
+    "two new targets": f"{NEW},ant\n{NEW}er,ant",
+    "also the saved target": f"{NEW},ant\n{OLD},Ant",
+    "also an invalid row": f"{NEW},ant\n{NEW}er,ant,soon",
+    "also in a later part": f"{NEW},ant\n" + f"{OLD}\n" * PART_ROWS + f"{OLD},ant",
+    "invalid URL": "ftp://a,ant",
+    "deleted link": f"{NEW},bee",
+}
+
+
+@pytest.mark.parametrize("rows", UNCLEAR_ROWS.values(), ids=UNCLEAR_ROWS)
 async def test_no_change_is_offered_for_an_unclear_or_invalid_row(
     browser: httpx.AsyncClient, links: Links, rows: str
 ) -> None:
     for code in ("ant", "bee"):
         await shorten(browser, OLD, code=code)
     await links.service.delete(ADMIN, "bee")
-    page = await check(browser, f"url,code\n{rows}")
+    page = await check(browser, f"url,code,expires_at\n{rows}")
     assert "cannot be created yet" in text_of(page) and 'name="targets"' not in page.text
 
 
@@ -83,7 +85,7 @@ async def test_a_link_that_was_changed_after_the_preview_keeps_its_target(
     await shorten(browser, OLD, code="ant")
     page = await check(browser, f"url,code\n{NEW},ant")
     await links.service.update(ADMIN, "ant", Change(target="https://example.com/colleague"), NO_HOSTS)
-    assert "No targets were changed. 1 link has changed" in text_of(await change_targets(browser, page))
+    assert "No targets were changed. 1 link was not updated" in text_of(await change_targets(browser, page))
     assert await saved_targets(links) == {"ant": "https://example.com/colleague"}
 
 
@@ -105,3 +107,47 @@ async def test_many_targets_are_changed_in_steps(browser: httpx.AsyncClient) -> 
         page = await change_targets(browser, page)
         assert f"{count} targets were changed." in text_of(page)
     assert "Import finished" in text_of(page)
+
+
+async def test_a_target_that_was_not_previewed_is_shown_first(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, OLD, code="ant")
+    page = await check(browser, f"url,code\n{NEW},ant")
+    page = await change_targets(browser, page, corrected(page, NEW, f"{NEW}er"))
+    assert await saved_targets(links) == {"ant": OLD}
+    await change_targets(browser, page)
+    assert await saved_targets(links) == {"ant": f"{NEW}er"}
+
+
+async def test_the_preview_shows_a_difference_at_the_end_of_a_long_url(browser: httpx.AsyncClient) -> None:
+    url = f"{OLD}/{'a' * 300}?utm_campaign="
+    await shorten(browser, f"{url}summer", code="ant")
+    assert "utm_campaign=summer" in text_of(await check(browser, f"url,code\n{url}spring,ant"))
+
+
+async def test_an_export_with_disabled_and_expired_links_can_be_edited(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    for code, change in (("ant", Change(enabled=False)), ("bee", Change(expires_at=clock() + timedelta(minutes=1)))):
+        await shorten(browser, f"{OLD};-1", code=code)  # the export escapes this URL
+        await links.service.update(ADMIN, code, change, NO_HOSTS)
+    clock.advance(minutes=2)
+    exported = (await browser.get("/ui/links.csv")).text
+    assert "No new links 2 links already exist" in text_of(await check(browser, exported))
+    page = await check(browser, exported.replace(OLD, NEW))
+    assert "Disabled links stay disabled" in text_of(page)
+    assert "Import finished 2 targets were changed." in text_of(await change_targets(browser, page))
+    assert await saved_targets(links) == dict.fromkeys(("ant", "bee"), f"{NEW};-1")
+
+
+@pytest.mark.parametrize(
+    ("other_row", "is_main_action"), [(f"{NEW},bee", True), (f"{OLD},bee", True), (f"{NEW},cat", False), ("", False)]
+)
+async def test_changing_targets_is_the_main_action_of_a_table_without_new_links(
+    browser: httpx.AsyncClient, other_row: str, is_main_action: bool
+) -> None:
+    for code in ("ant", "bee"):
+        await shorten(browser, OLD, code=code)
+    page = await check(browser, f"url,code\n{NEW},ant\n{other_row}")
+    assert ('<button name="targets"' in page.text) == is_main_action
+    assert ("cannot be created yet" in page.text) != is_main_action
+    assert "Use /ant-2" in text_of(await send(browser, TableForm(page.text).fields))

@@ -67,7 +67,7 @@ async def test_a_title_that_was_changed_after_the_preview_is_kept(browser: httpx
     page = await check(browser, "url,code,title\nexample.com/,ant,From the table")
     await links.service.update(ADMIN, "ant", Change(title="From a colleague"), NO_HOSTS)
     text = text_of(await update_titles(browser, page))
-    assert "No titles were updated. 1 link has changed" in text and "Saved title: From a colleague" in text
+    assert "No titles were updated. 1 link was not updated" in text and "Saved title: From a colleague" in text
 
 
 async def test_a_conflict_is_reported_if_other_titles_were_updated(browser: httpx.AsyncClient, links: Links) -> None:
@@ -75,7 +75,7 @@ async def test_a_conflict_is_reported_if_other_titles_were_updated(browser: http
         await shorten(browser, "https://example.com/", code=code)
     page = await check(browser, "url,code,title\nexample.com/,ant,Ant\nexample.com/,bee,Bee")
     await links.service.update(ADMIN, "bee", Change(title="From a colleague"), NO_HOSTS)
-    assert "1 title was updated. 1 link has changed since the preview" in text_of(await update_titles(browser, page))
+    assert "1 title was updated. 1 link was not updated" in text_of(await update_titles(browser, page))
 
 
 async def test_an_invalid_title_is_not_reported_as_a_conflict(browser: httpx.AsyncClient) -> None:

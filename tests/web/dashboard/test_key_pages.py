@@ -165,4 +165,5 @@ async def test_the_role_of_a_key_can_be_changed_until_it_is_revoked(browser: htt
     assert (await browser.post("/ui/keys", data={"change": key, "role": "owner"})).status_code == 422
     assert role_of(await browser.get("/ui/keys"), "Shop") == "editor"
     await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"})
+    assert follow(await browser.get("/ui/keys"), "Links") == "/ui?created_by=key+Shop"
     assert "has been revoked" in text_of(await browser.post("/ui/keys", data={"change": key, "role": "admin"}))

@@ -513,7 +513,7 @@ async def test_people_who_cannot_create_api_keys_are_told_how_to_get_one(
 
 
 @pytest.mark.parametrize(("role", "next_role"), [("viewer", "viewer"), ("admin", "editor")])
-async def test_the_next_invitation_keeps_only_a_lower_role(
+async def test_the_next_invitation_keeps_the_role_viewer_but_not_admin(
     browser: httpx.AsyncClient, role: str, next_role: str
 ) -> None:
     page = await browser.post("/ui/people", data={"email": "ana@example.org", "role": role})

@@ -71,7 +71,7 @@ class KeyPages:
         if form.get("role") not in KEY_ROLE_DESCRIPTIONS:
             raise InvalidBody(Message("The form is not complete."))
         if not await self._keys.change_role(principal, key_id, Role(form["role"])):
-            raise NotFound(Message("The key has been revoked."))
+            raise NotFound(Message("This key does not exist, or has been revoked."))
         return redirect(f"{KEYS}?saved={key_id}")
 
     async def _revoke(self, principal: Principal, form: Mapping[str, str], zone: tzinfo) -> Response:
@@ -115,7 +115,7 @@ class KeyPages:
             form={"name": "", "end": "", "role": Role.CREATOR, **form},
             errors=error_messages(error, ("name", "role", "end")),
             secret=secret,
-            saved=request.query_params.get("saved", ""),
+            saved="" if may_be_forged(request) else request.query_params.get("saved", ""),
             revoked=revoked,
             credentials=revoked and await self._credentials.find(principal, revoked),
             keys=keys,

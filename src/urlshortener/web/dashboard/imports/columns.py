@@ -47,14 +47,14 @@ _DATE_NAMES = {
     **dict.fromkeys(("end", "enddate", "lastday", "expirydate", "validuntil"), "expires_at"),
 }
 _LIKELY_CODE = re.compile("[a-z0-9_-]*")  # a column "Name" with other cells may contain names of people
-# Without a scheme, the host must end in letters, so that dates and prices do not match.
-_URL = re.compile(r"https?://|(?:[\w-]+\.)+[a-z]{2,}(?:[/?#]|$)", re.IGNORECASE)
+# A host alone is not enough, because `flyer.pdf` and `anna.meier` look the same.
+_URL = re.compile(r"https?://|www\.|(?:[\w-]+\.)+[a-z]{2,}/", re.IGNORECASE)
 _SAMPLED_ROWS = 100
 _MAX_QUOTED_LENGTH = 64  # in a warning
 
 
 class Cells(NamedTuple):
-    """The content of a table, sorted by field."""
+    """The content of a table, grouped by field."""
 
     values: Sequence[Mapping[str | None, str]]  # for each row, its cells by their name in COLUMNS
     unused: Sequence[Sequence[str]]  # the other columns: the name, followed by a cell for each row
@@ -78,6 +78,7 @@ def read_cells(table: Table, rows: Sequence[TableRow]) -> Cells:
     warnings += [*_without_name(names, rows), *_merged_rows(rows, table.separator)]
     unknown = {*unknown_columns(names), *redundant_columns(names)}
     known = ["" if name in unknown else name for name in names]
+    # `match_columns` requires the column `url`, even if the user still has to choose it.
     fields = match_columns([*known, "url"])[:-1] if len(places) > 1 else match_columns(known)
     parameters = _parameter_columns(names, rows)
     all_columns = itertools.zip_longest(names, *(row.cells[: len(names)] for row in rows), fillvalue="")
@@ -142,15 +143,18 @@ def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequenc
 
 def _find_url_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[int]:
     """If the column `url` is missing, return the positions of the columns that could be meant."""
-    if any(find(name, ["url"]) for name in names):
+    if any(find(name, ["url"]) or _URL.match(name) for name in names):  # a link must not be lost as the header
         return []
-    if by_name := [place for place, name in enumerate(names) if _is_url_name(name)]:
-        return by_name
-    if any(map(_URL.match, names)):  # the first row is a link, and must not be lost as a header
-        return []
-    cells = (each for row in rows[:_SAMPLED_ROWS] for each in enumerate(row.cells[: len(names)]))
-    counts = Counter(place for place, cell in cells if _URL.match(cell))
-    return [place for place, count in counts.items() if 2 * count > max(counts.values())]
+    unknown = unknown_columns(names)
+    counts = Counter(
+        place
+        for row in rows[:_SAMPLED_ROWS]
+        for place, (name, cell) in enumerate(zip(names, row.cells, strict=False))
+        if (not name or name in unknown) and name.lower() not in _OTHER_LABELS and _URL.match(cell)
+    )
+    aliases = [place for place, name in enumerate(names) if _is_url_name(name) and (place in counts or not counts)]
+    places = aliases or [place for place, count in counts.items() if 2 * count > max(counts.values())]
+    return places if len(places) == 1 or all(names[place] for place in places) else []  # a choice needs names
 
 
 def _is_url_name(name: str) -> bool:

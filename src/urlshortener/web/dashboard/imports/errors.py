@@ -1,6 +1,7 @@
 """The error messages beside the cells of an imported table, and the codes that they suggest."""
 
 import asyncio
+import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -25,6 +26,7 @@ from urlshortener.web.dashboard.link_form import (
 )
 from urlshortener.web.dashboard.utm_parameters import add_parameters
 
+_SHORT_URL = re.compile(r"(?:https?://)?[\w-]+[.:][^/]+/([^/?#]+)/?", re.IGNORECASE)
 _MAX_SUGGESTIONS = 100
 _MAX_ALTERNATIVES_PER_ROW = 5
 
@@ -116,7 +118,7 @@ def _messages(error: InvalidRequest, cells: Mapping[str, str], conflict: Link | 
     column = error.field if error.field and error.field in cells else "url"
     messages = {column: error_message(error, column=COLUMNS[column])}
     code = _read_code(cells.get("code", ""))
-    if suggest_code(code):
+    if suggest_code(code) or _SHORT_URL.fullmatch(code):
         messages["code"] = Message("Use only A–Z, 0–9, - and _, without spaces.")
     elif conflict:
         messages.setdefault("code", error_message(taken_code_error(conflict)))
@@ -134,8 +136,12 @@ def _read_code(cell: str) -> str:
 
 
 def _usable_code(cell: str) -> str | None:
-    """Return the code in a cell if it is valid, otherwise its corrected spelling if there is one."""
-    code = _read_code(cell)
+    """Return the code in a cell if it is valid, otherwise its corrected spelling if there is one.
+
+    For a short URL, such as one from another service, this is the last part of its path.
+    """
+    short_url = _SHORT_URL.fullmatch(_read_code(cell))
+    code = short_url[1] if short_url else _read_code(cell)
     return suggest_code(code) if _code_error(code) else code
 
 

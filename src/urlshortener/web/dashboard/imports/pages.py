@@ -22,6 +22,7 @@ from urlshortener.links.url_parameters import removed_parts
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
+from urlshortener.web.dashboard.change_descriptions import describe_url_change
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.imports.columns import COLUMNS
 from urlshortener.web.dashboard.imports.errors import RowErrors, describe_errors, find_repeated_codes
@@ -33,14 +34,7 @@ from urlshortener.web.dashboard.imports.table import (
     PART_ROWS,
     LinkTable,
 )
-from urlshortener.web.dashboard.imports.updates import (
-    MAX_UPDATES,
-    Update,
-    UpdateResult,
-    find_new_targets,
-    find_new_titles,
-    save_updates,
-)
+from urlshortener.web.dashboard.imports.updates import MAX_UPDATES, LinkUpdates, Update, UpdateResult
 from urlshortener.web.dashboard.link_form import as_tag, taken_code_error
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
@@ -115,15 +109,15 @@ class ImportPages:
         # After going back in the browser, a row's own link is not a duplicate.
         used = await self._links.find_used_keys(principal, [keys[position] for position in found]) if found else ()
         duplicates = {each: code for each, code in found.items() if each not in errors and keys[each] not in used}
-        own_hosts = self._public_url.own_hosts(request.scope)
+        own_hosts, updates = self._public_url.own_hosts(request.scope), self._updates(request, principal)
         return await _table_page(
             table,
             state,
             errors=await describe_errors(self._links, principal, table, _errors_to_correct(errors), own_hosts),
             existing=_existing_codes(errors),
             duplicates=duplicates,
-            new_titles=await find_new_titles(self._links, principal, new, errors),
-            new_targets=await find_new_targets(self._links, principal, new, errors),
+            new_titles=await updates.find_titles(table, errors),
+            new_targets=await updates.find_targets(table, errors),
             updated=updated,
             nothing_created=nothing_created,
             created=await self._links.count_created(principal, state.key_prefix) if state.done else 0,
@@ -133,13 +127,15 @@ class ImportPages:
         self, request: Request, principal: Principal, table: LinkTable, state: ImportState, texts: Mapping[str, bytes]
     ) -> Response:
         """Give existing links the titles or the targets of their rows, and show the table again."""
-        button, find = ("titles", find_new_titles) if "titles" in texts else ("targets", find_new_targets)
-        new, _ = await _read_rows(request, table)
-        updates = await find(self._links, principal, new, await self._check(request, principal, table))
-        own_hosts = self._public_url.own_hosts(request.scope)
-        result = await save_updates(self._links, principal, updates.values(), _words(texts[button]), own_hosts)
+        updates = self._updates(request, principal)
+        button, find = ("titles", updates.find_titles) if "titles" in texts else ("targets", updates.find_targets)
+        found = await find(table, await self._check(request, principal, table))
+        result = await updates.save(found.values(), _words(texts[button]))
         errors = await self._check(request, principal, table)  # a row whose target was saved has no conflict any more
         return await self._preview(request, principal, table, state, errors, updated=(button, result))
+
+    def _updates(self, request: Request, principal: Principal) -> LinkUpdates:
+        return LinkUpdates(self._links, principal, self._public_url.own_hosts(request.scope))
 
     async def _find_duplicates(
         self, request: Request, principal: Principal, new: Mapping[int, NewLink]
@@ -170,7 +166,8 @@ class ImportPages:
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
         state = ImportState.parse(_decode(texts["id"]))
         wants_preview = table.is_reassigned or bool(texts.keys() & {"check", "remove", "remove_repeated"})
-        if not (state.done or state.existing or (wants_preview and table.unused) or any(map(any, table.rows))):
+        shows_unused = table.unused and (wants_preview or "back" in texts)
+        if not (state.done or state.existing or shows_unused or any(map(any, table.rows))):
             raise InvalidBody(Message("The table is empty."))
         if "back" in texts:
             return await self._edit_as_text(principal, table)
@@ -276,6 +273,7 @@ class ImportPages:
         new, errors = await _read_rows(request, table)
         found = await self._links.check_many(principal, list(new.values()), self._public_url.own_hosts(request.scope))
         errors |= {position: error for position, error in zip(new, found, strict=True) if error is not None}
+        errors |= await self._updates(request, principal).find_inactive(table, errors)
         errors |= find_repeated_codes(table, new, errors)
         taken = {
             position: error.taken
@@ -373,7 +371,7 @@ async def _table_page(
     of the button that has just updated links, and the result.
     """
     new_targets = new_targets or {}
-    removed = {part for link, change in new_targets.values() for part in removed_parts(link.target, str(change.target))}
+    urls = {position: (link.target, change.values["target"]) for position, (link, change) in new_targets.items()}
     repeated = await asyncio.to_thread(lambda: table.repeated_rows)
     return await render(
         "import_table.html",
@@ -390,7 +388,8 @@ async def _table_page(
         existing=existing or {},
         new_titles=new_titles or {},
         new_targets=new_targets,
-        removed_parts=sorted(removed),
+        url_changes={position: describe_url_change(*pair) for position, pair in urls.items()},
+        removed_parts=sorted({part for pair in urls.values() for part in removed_parts(*pair)}),
         max_updates=MAX_UPDATES,
         updated=updated,
         count=await asyncio.to_thread(sum, map(any, table.rows)),

@@ -7,22 +7,24 @@ import io
 import itertools
 import re
 import zlib
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import tzinfo
+from datetime import UTC, tzinfo
 
 import msgspec
 
 from urlshortener.errors import InvalidBody, InvalidRequest
+from urlshortener.link_key import fold_case
 from urlshortener.links.tags import split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import MAX_COLUMNS, read_table
+from urlshortener.transfer.formulas import unescape_formula
 from urlshortener.transfer.spreadsheet import format_rows, read_links
 from urlshortener.web.dashboard.imports.columns import COLUMNS, LINK_COLUMNS, OTHER_URL_NAMES, read_cells
 from urlshortener.web.dashboard.link_form import with_scheme
-from urlshortener.web.dashboard.utm_parameters import add_parameters
+from urlshortener.web.dashboard.utm_parameters import PARAMETERS, add_parameters
 from urlshortener.web.translation import translate
 
 MAX_ROWS = 100_000
@@ -196,6 +198,23 @@ class LinkTable:
         links = {row.number - 2: _complete(row.link, tags) for row in found}
         no_url = InvalidBody(Message("url is missing."), "url")  # for rows that have only UTM parameters
         return {position: links.get(position, no_url) for position, row in enumerate(self.rows) if any(row)}
+
+    def updatable_values(self, positions: Sequence[int]) -> Mapping[int, NewLink]:
+        """Return the code, the target and the title of these rows, by position. Rows without a code are left out.
+
+        The other columns are ignored, so their errors do not matter.
+        """
+        places = [place for place, name in enumerate(self.columns) if name in ("url", "code", "title", *PARAMETERS)]
+        rows = [[self.rows[position][place] for place in places] for position in positions]
+        found = LinkTable([self.columns[place] for place in places], rows, positions).links(UTC)
+        return {positions[index]: row for index, row in found.items() if isinstance(row, NewLink) and row.code}
+
+    @property
+    def repeated_codes(self) -> Container[str]:
+        """The codes that are in several rows, after `fold_case`."""
+        cells = (row[place] for place, name in enumerate(self.columns) if name == "code" for row in self.rows)
+        counts = Counter(fold_case(unescape_formula(cell)) for cell in cells)
+        return {code for code, count in counts.items() if count > 1}
 
     def _with_parameters_in_urls(self) -> Iterable[Sequence[str]]:
         """Yield the header and the rows. The values of the UTM columns are moved into the URLs."""

@@ -1,18 +1,20 @@
 """Updates the titles or the targets of existing links from a table that is imported again."""
 
-from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+import asyncio
+import zlib
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import NamedTuple
 
-from urlshortener.errors import CodeTaken, InvalidRequest, LinkChanged, LinkExists, NotFound
+from urlshortener.errors import CodeTaken, ExpiryInPast, InvalidRequest, LinkChanged, LinkExists, NotFound
 from urlshortener.link_key import fold_case
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import Principal
+from urlshortener.web.dashboard.imports.table import LinkTable
 
 MAX_UPDATES = 100
 """How many links one request updates. Each update is a transaction of its own."""
@@ -26,84 +28,102 @@ class Update(NamedTuple):
 
     @property
     def version_key(self) -> str:
-        """Identifies the version of the link that the user has seen. It contains no spaces."""
-        return f"{self.link.id.hex}:{self.link.version}"
+        """Identifies the version of the link and the new target that the user has seen. It contains no spaces."""
+        target = self.change.values.get("target", "")
+        return f"{self.link.id.hex}:{self.link.version}:{zlib.crc32(target.encode()):x}"
 
 
 class UpdateResult(NamedTuple):
     """What happened to the previewed updates."""
 
     saved: int
-    conflicts: int  # links that have changed since the preview, and were therefore not updated
+    conflicts: int  # links that were not updated, because they or their rows have changed since the preview
 
 
-async def find_new_titles(
-    links: LinkService, principal: Principal, rows: Mapping[int, NewLink], errors: Mapping[int, InvalidRequest]
-) -> Mapping[int, Update]:
-    """Return the first MAX_UPDATES titles that differ from the saved ones, by the position of their row.
+class LinkUpdates:
+    """Compares the first part of a table with the saved links. `errors` are those of its rows, by position."""
 
-    Only rows with the code and the target of a saved link are compared. Empty cells are ignored. If a link has several
-    rows with a title, the first one counts.
-    """
-    first_rows: dict[str, tuple[int, str]] = {}
-    for position, error in sorted(errors.items()):
-        if isinstance(error, LinkExists) and (title := (rows[position].title or "").strip()):
-            first_rows.setdefault(error.taken, (position, title))
-    saved = await links.get_many(principal, list(first_rows)) if first_rows else {}
-    different = (
-        (position, Update(saved[code], Change(title=title)))
-        for code, (position, title) in first_rows.items()
-        if code in saved and _without_line_breaks(saved[code].title or "") != _without_line_breaks(title)
-    )
-    return dict(islice(different, MAX_UPDATES))
+    def __init__(self, links: LinkService, principal: Principal, own_hosts: OwnHosts) -> None:
+        self._links = links
+        self._principal = principal
+        self._own_hosts = own_hosts
+
+    async def find_inactive(self, table: LinkTable, errors: Mapping[int, InvalidRequest]) -> dict[int, InvalidRequest]:
+        """Return LinkExists for the rows of saved links that cannot be created because they are disabled or expired."""
+        positions = [
+            position
+            for position, error in errors.items()
+            if isinstance(error, ExpiryInPast) or error.field == "enabled"
+        ]
+        checked = await self._check(table, positions)
+        return {position: error for position, _, error in checked if isinstance(error, LinkExists)}
+
+    async def find_titles(self, table: LinkTable, errors: Mapping[int, InvalidRequest]) -> Mapping[int, Update]:
+        """Return the first MAX_UPDATES titles that differ from the saved ones, by the position of their row.
+
+        Only rows with the code and the target of a saved link are compared. Empty cells are ignored. If a link has
+        several rows with a title, the first one counts.
+        """
+        codes = {position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)}
+        first_rows: dict[str, tuple[int, str]] = {}
+        for position, row in (await _read(table, codes)).items():
+            if title := (row.title or "").strip():
+                first_rows.setdefault(codes[position], (position, title))
+        saved = await self._links.get_many(self._principal, list(first_rows)) if first_rows else {}
+        different = (
+            (position, Update(saved[code], Change(title=title)))
+            for code, (position, title) in first_rows.items()
+            if code in saved and _without_line_breaks(saved[code].title or "") != _without_line_breaks(title)
+        )
+        return dict(islice(different, MAX_UPDATES))
+
+    async def find_targets(self, table: LinkTable, errors: Mapping[int, InvalidRequest]) -> Mapping[int, Update]:
+        """Return the first MAX_UPDATES targets that differ from the saved ones, by the position of their row.
+
+        A row must have a valid URL, and exactly the code of a link that is not deleted. A code that is in several rows
+        is ignored, because the intended target is unclear.
+        """
+        positions = [position for position, error in errors.items() if not isinstance(error, LinkExists)]
+        rows = {
+            error.taken: (position, row.url)
+            for position, row, error in await self._check(table, positions)
+            if isinstance(error, CodeTaken) and not isinstance(error, LinkExists) and error.taken == row.code
+        }
+        if not rows:
+            return {}
+        repeated = await asyncio.to_thread(lambda: table.repeated_codes)
+        saved = await self._links.get_many(self._principal, list(rows))
+        different = (
+            (position, Update(saved[code], Change(target=url)))
+            for code, (position, url) in rows.items()
+            if code in saved and not saved[code].is_deleted and fold_case(code) not in repeated
+        )
+        return dict(islice(different, MAX_UPDATES))
+
+    async def save(self, updates: Iterable[Update], previewed: Collection[str]) -> UpdateResult:
+        """Save the updates whose `version_key` is in `previewed`. After Unavailable, the call can be repeated."""
+        previewed_ids = {key.partition(":")[0] for key in previewed}
+        requested = [update for update in updates if update.link.id.hex in previewed_ids]
+        saved = 0
+        for link, change in (update for update in requested if update.version_key in previewed):
+            with suppress(LinkChanged, NotFound):
+                await self._links.update(self._principal, link.code, change, self._own_hosts, version=link.version)
+                saved += 1
+        return UpdateResult(saved, len(requested) - saved)
+
+    async def _check(
+        self, table: LinkTable, positions: Collection[int]
+    ) -> Sequence[tuple[int, NewLink, InvalidRequest | None]]:
+        """Check only the code, the target and the title of these rows."""
+        rows = await _read(table, positions)
+        errors = await self._links.check_many(self._principal, list(rows.values()), self._own_hosts) if rows else []
+        return list(zip(rows, rows.values(), errors, strict=True))
+
+
+async def _read(table: LinkTable, positions: Collection[int]) -> Mapping[int, NewLink]:
+    return await asyncio.to_thread(table.updatable_values, sorted(positions)) if positions else {}
 
 
 def _without_line_breaks(title: str) -> str:
     """Remove line breaks, because browsers change them in a form."""
     return title.replace("\r", "").replace("\n", "")
-
-
-async def find_new_targets(
-    links: LinkService, principal: Principal, rows: Mapping[int, NewLink], errors: Mapping[int, InvalidRequest]
-) -> Mapping[int, Update]:
-    """Return the first MAX_UPDATES targets that differ from the saved ones, by the position of their row.
-
-    A row must have exactly the code of a link that is not deleted, and no other error. A code that is used in several
-    rows is ignored, because the intended target is unclear.
-    """
-    uses = Counter(fold_case(row.code) for row in rows.values() if row.code)
-    positions = {
-        error.taken: position
-        for position, error in sorted(errors.items())
-        if isinstance(error, CodeTaken) and not isinstance(error, LinkExists)
-        if error.taken == rows[position].code and uses[fold_case(error.taken)] == 1
-    }
-    saved = await links.get_many(principal, list(positions)) if positions else {}
-    different = (
-        (position, Update(saved[code], Change(target=rows[position].url)))
-        for code, position in positions.items()
-        if code in saved and not saved[code].is_deleted
-    )
-    return dict(islice(different, MAX_UPDATES))
-
-
-async def save_updates(
-    links: LinkService,
-    principal: Principal,
-    updates: Iterable[Update],
-    previewed: Collection[str],
-    own_hosts: OwnHosts,
-) -> UpdateResult:
-    """Save the updates whose `version_key` is in `previewed`.
-
-    A link that has changed since the preview is left alone. After Unavailable, the call can be repeated.
-    """
-    previewed_ids = {key.partition(":")[0] for key in previewed}
-    requested = [update for update in updates if update.link.id.hex in previewed_ids]
-    saved = 0
-    for update in requested:
-        if update.version_key in previewed:
-            with suppress(LinkChanged, NotFound):
-                await links.update(principal, update.link.code, update.change, own_hosts, version=update.link.version)
-                saved += 1
-    return UpdateResult(saved, len(requested) - saved)
