@@ -1,5 +1,6 @@
 """Creating and importing links in a real browser (Chromium)."""
 
+import httpx
 import pytest
 from playwright.sync_api import Browser, Route, expect
 

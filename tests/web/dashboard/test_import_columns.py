@@ -280,8 +280,8 @@ async def test_an_alias_of_the_url_column_does_not_depend_on_the_first_row(
 
 
 async def test_an_unknown_column_with_urls_is_used_and_named(browser: httpx.AsyncClient) -> None:
-    page = await check(browser, "Stand;Wohin;title\n1.2.2030;folgt;Ant\n2.2.2030;example.com/b;Bee")
-    assert values_of(page, "url") == ["folgt", "example.com/b"]
+    page = await check(browser, "Stand;Wohin;title\n1.2.2030;folgt;Ant\n2.2.2030;example.com/b;Bee\n;www.example.org")
+    assert values_of(page, "url") == ["folgt", "example.com/b", "www.example.org"]
     assert "The column “Wohin” is used as the target URL." in text_of(page)
 
 
@@ -303,6 +303,8 @@ async def test_the_user_chooses_between_two_columns_with_urls(browser: httpx.Asy
         "Ziel;Zielseite\nLeads;https://example.com/",
         "product.url;product.name\nhttps://example.com/;Booking.com",
         "Webseite;Datei\nhttps://example.com/;a.pdf\nfolgt;b.pdf\nfolgt;c.pdf",
+        "Seite;Quelle;Medium\nhttps://example.com/;www.example.org;banner",
+        "Art.Nr/SKU;Webseite\n1;https://example.com/",
         "Kurzlink;Wohin\nhttps://bit.ly/a;https://example.com/",
     ],
 )
@@ -315,6 +317,7 @@ async def test_other_columns_are_not_mistaken_for_the_targets(browser: httpx.Asy
     [
         "example.com/a;ant\nhttps://example.com/b;bee",
         "code;title\nant;Node.js",
+        "code;Bild\nant;\nbee;https://example.com/bee.png",
         "code;expired_url\nant;https://example.com/",
         "Kurzlink;Titel\nbit.ly/a;Ant",
         ";;title\nhttps://old.example/;https://new.example/;Ant",

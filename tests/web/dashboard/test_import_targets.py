@@ -134,15 +134,15 @@ async def test_an_export_with_disabled_and_expired_links_can_be_edited(
     exported = (await browser.get("/ui/links.csv")).text
     assert "No new links 2 links already exist" in text_of(await check(browser, exported))
     page = await check(browser, exported.replace(OLD, NEW))
-    assert "Disabled links stay disabled" in text_of(page)
+    assert "do not lead to the new target" in text_of(page)
     assert "Import finished 2 targets were changed." in text_of(await change_targets(browser, page))
     assert await saved_targets(links) == dict.fromkeys(("ant", "bee"), f"{NEW};-1")
 
 
 @pytest.mark.parametrize(
-    ("other_row", "is_main_action"), [(f"{NEW},bee", True), (f"{OLD},bee", True), (f"{NEW},cat", False), ("", False)]
+    ("other_row", "is_main_action"), [(f"{NEW},bee", True), (f"{OLD},bee", False), (f"{NEW},cat", False), ("", False)]
 )
-async def test_changing_targets_is_the_main_action_of_a_table_without_new_links(
+async def test_changing_targets_is_the_main_action_if_several_rows_change_and_none_is_new(
     browser: httpx.AsyncClient, other_row: str, is_main_action: bool
 ) -> None:
     for code in ("ant", "bee"):
@@ -151,3 +151,10 @@ async def test_changing_targets_is_the_main_action_of_a_table_without_new_links(
     assert ('<button name="targets"' in page.text) == is_main_action
     assert ("cannot be created yet" in page.text) != is_main_action
     assert "Use /ant-2" in text_of(await send(browser, TableForm(page.text).fields))
+
+
+async def test_the_row_of_a_disabled_link_does_not_prevent_new_links(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, OLD, code="ant")
+    await links.service.update(ADMIN, "ant", Change(enabled=False), NO_HOSTS)
+    page = await check(browser, f"url,code,enabled\n{OLD},ant,false\n{NEW},bee,true")
+    assert [row["code"] for row in await create(browser, TableForm(page.text).fields)] == ["bee"]

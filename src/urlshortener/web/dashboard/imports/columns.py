@@ -2,7 +2,6 @@
 
 import itertools
 import re
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
@@ -10,6 +9,7 @@ from urlshortener.field_synonyms import find, plain_name
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import Table, TableRow
 from urlshortener.transfer.spreadsheet import match_columns, redundant_columns, unknown_columns
+from urlshortener.web.dashboard.link_form import with_scheme
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, parameters_of
 from urlshortener.web.translation import translate
 
@@ -48,7 +48,7 @@ _DATE_NAMES = {
 }
 _LIKELY_CODE = re.compile("[a-z0-9_-]*")  # a column "Name" with other cells may contain names of people
 # A host alone is not enough, because `flyer.pdf` and `anna.meier` look the same.
-_URL = re.compile(r"https?://|www\.|(?:[\w-]+\.)+[a-z]{2,}/", re.IGNORECASE)
+_URL = re.compile(r"(?i:https?://|www\.)|(?:[\w-]+\.)+[a-z]{2,}/")
 _SAMPLED_ROWS = 100
 _MAX_QUOTED_LENGTH = 64  # in a warning
 
@@ -145,16 +145,27 @@ def _find_url_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Sequenc
     """If the column `url` is missing, return the positions of the columns that could be meant."""
     if any(find(name, ["url"]) or _URL.match(name) for name in names):  # a link must not be lost as the header
         return []
-    unknown = unknown_columns(names)
-    counts = Counter(
-        place
-        for row in rows[:_SAMPLED_ROWS]
-        for place, (name, cell) in enumerate(zip(names, row.cells, strict=False))
-        if (not name or name in unknown) and name.lower() not in _OTHER_LABELS and _URL.match(cell)
-    )
-    aliases = [place for place, name in enumerate(names) if _is_url_name(name) and (place in counts or not counts)]
-    places = aliases or [place for place, count in counts.items() if 2 * count > max(counts.values())]
-    return places if len(places) == 1 or all(names[place] for place in places) else []  # a choice needs names
+    unknown = {"", *unknown_columns(names)}
+    columns = {
+        place: ["".join(row.cells[place : place + 1]) for row in rows[:_SAMPLED_ROWS]]
+        for place, name in enumerate(names)
+        if name in unknown and name.lower() not in {*_OTHER_LABELS, *_AMBIGUOUS_NAMES}
+    }
+    # The name is not enough, because `Ziel` also means a goal.
+    by_name = [place for place, cells in columns.items() if _is_url_name(names[place]) and _has_host(cells)]
+    places = by_name or [place for place, cells in columns.items() if _is_url_column(cells)]
+    can_choose = all(names[place] for place in places)
+    return places if len(places) == 1 or can_choose else []
+
+
+def _has_host(cells: Sequence[str]) -> bool:
+    return any(_URL.match(with_scheme(cell)) for cell in cells)
+
+
+def _is_url_column(cells: Sequence[str]) -> bool:
+    """Whether the first cell is a URL, or most cells are."""
+    are_urls = [bool(_URL.match(cell)) for cell in cells]
+    return are_urls[0] or 2 * sum(are_urls) > len(cells)
 
 
 def _is_url_name(name: str) -> bool:

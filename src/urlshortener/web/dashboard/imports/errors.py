@@ -118,7 +118,9 @@ def _messages(error: InvalidRequest, cells: Mapping[str, str], conflict: Link | 
     column = error.field if error.field and error.field in cells else "url"
     messages = {column: error_message(error, column=COLUMNS[column])}
     code = _read_code(cells.get("code", ""))
-    if suggest_code(code) or _SHORT_URL.fullmatch(code):
+    if _SHORT_URL.fullmatch(code):
+        messages["code"] = Message("Enter only the part after the last slash.")
+    elif suggest_code(code):
         messages["code"] = Message("Use only A–Z, 0–9, - and _, without spaces.")
     elif conflict:
         messages.setdefault("code", error_message(taken_code_error(conflict)))
@@ -138,7 +140,7 @@ def _read_code(cell: str) -> str:
 def _usable_code(cell: str) -> str | None:
     """Return the code in a cell if it is valid, otherwise its corrected spelling if there is one.
 
-    For a short URL, such as one from another service, this is the last part of its path.
+    For a short URL, such as one from another service, this is the part after the host.
     """
     short_url = _SHORT_URL.fullmatch(_read_code(cell))
     code = short_url[1] if short_url else _read_code(cell)

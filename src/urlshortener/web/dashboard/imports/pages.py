@@ -273,7 +273,7 @@ class ImportPages:
         new, errors = await _read_rows(request, table)
         found = await self._links.check_many(principal, list(new.values()), self._public_url.own_hosts(request.scope))
         errors |= {position: error for position, error in zip(new, found, strict=True) if error is not None}
-        errors |= await self._updates(request, principal).find_inactive(table, errors)
+        errors |= await self._updates(request, principal).find_existing(table, errors)
         errors |= find_repeated_codes(table, new, errors)
         taken = {
             position: error.taken
@@ -297,9 +297,10 @@ class ImportPages:
         created = await self._links.create_many(
             principal, list(new.values()), self._public_url.own_hosts(request.scope)
         )
-        return errors | {
+        errors |= {
             position: each for position, each in zip(new, created, strict=True) if isinstance(each, InvalidRequest)
         }
+        return {position: error for position, error in errors.items() if position not in excluded}
 
 
 async def _read_rows(request: Request, table: LinkTable) -> tuple[dict[int, NewLink], dict[int, InvalidRequest]]:
@@ -373,6 +374,8 @@ async def _table_page(
     new_targets = new_targets or {}
     urls = {position: (link.target, change.values["target"]) for position, (link, change) in new_targets.items()}
     repeated = await asyncio.to_thread(lambda: table.repeated_rows)
+    count = await asyncio.to_thread(sum, map(any, table.rows))
+    new_count = count - len(existing or {})
     return await render(
         "import_table.html",
         table=table.first_part(),
@@ -388,11 +391,13 @@ async def _table_page(
         existing=existing or {},
         new_titles=new_titles or {},
         new_targets=new_targets,
+        is_for_targets=not (created or nothing_created) and _is_for_targets(new_count, errors, new_targets),
         url_changes={position: describe_url_change(*pair) for position, pair in urls.items()},
         removed_parts=sorted({part for pair in urls.values() for part in removed_parts(*pair)}),
         max_updates=MAX_UPDATES,
         updated=updated,
-        count=await asyncio.to_thread(sum, map(any, table.rows)),
+        count=count,
+        new_count=new_count,
         shown=_SHOWN_ROWS,
         labels=COLUMNS,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
@@ -401,6 +406,11 @@ async def _table_page(
         created=created,
         created_url=result_url(state),
     )
+
+
+def _is_for_targets(new_count: int, errors: RowErrors, new_targets: Collection[int]) -> bool:
+    """Whether all rows that are not skipped change a target. A single one may have a taken code by accident."""
+    return 1 < new_count == len(errors.conflicts) and len(new_targets) == min(new_count, MAX_UPDATES)
 
 
 def _words(content: bytes) -> set[str]:

@@ -27,7 +27,7 @@ class Update(NamedTuple):
     change: Change
 
     @property
-    def version_key(self) -> str:
+    def preview_key(self) -> str:
         """Identifies the version of the link and the new target that the user has seen. It contains no spaces."""
         target = self.change.values.get("target", "")
         return f"{self.link.id.hex}:{self.link.version}:{zlib.crc32(target.encode()):x}"
@@ -48,8 +48,8 @@ class LinkUpdates:
         self._principal = principal
         self._own_hosts = own_hosts
 
-    async def find_inactive(self, table: LinkTable, errors: Mapping[int, InvalidRequest]) -> dict[int, InvalidRequest]:
-        """Return LinkExists for the rows of saved links that cannot be created because they are disabled or expired."""
+    async def find_existing(self, table: LinkTable, errors: Mapping[int, InvalidRequest]) -> dict[int, InvalidRequest]:
+        """Return LinkExists for rows that match a saved link, but have an error in `enabled` or a past expiry date."""
         positions = [
             position
             for position, error in errors.items()
@@ -81,7 +81,7 @@ class LinkUpdates:
         """Return the first MAX_UPDATES targets that differ from the saved ones, by the position of their row.
 
         A row must have a valid URL, and exactly the code of a link that is not deleted. A code that is in several rows
-        is ignored, because the intended target is unclear.
+        of `table` is ignored, because the intended target is unclear.
         """
         positions = [position for position, error in errors.items() if not isinstance(error, LinkExists)]
         rows = {
@@ -101,11 +101,11 @@ class LinkUpdates:
         return dict(islice(different, MAX_UPDATES))
 
     async def save(self, updates: Iterable[Update], previewed: Collection[str]) -> UpdateResult:
-        """Save the updates whose `version_key` is in `previewed`. After Unavailable, the call can be repeated."""
+        """Save the updates whose `preview_key` is in `previewed`. After Unavailable, the call can be repeated."""
         previewed_ids = {key.partition(":")[0] for key in previewed}
         requested = [update for update in updates if update.link.id.hex in previewed_ids]
         saved = 0
-        for link, change in (update for update in requested if update.version_key in previewed):
+        for link, change in (update for update in requested if update.preview_key in previewed):
             with suppress(LinkChanged, NotFound):
                 await self._links.update(self._principal, link.code, change, self._own_hosts, version=link.version)
                 saved += 1
