@@ -42,7 +42,7 @@ def test_phones_show_minor_figures_and_tools_on_request(chromium: Browser, syste
         folded = [page.get_by_text(text) for text in ("Bots (not included)", "Data table", "Compare links")]
         for each in folded:
             expect(each).to_be_hidden()
-        page.get_by_text("Details & sharing").click()
+        page.get_by_text("Export & share").click()
         for each in folded:
             expect(each).to_be_visible()
 
