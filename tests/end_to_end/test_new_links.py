@@ -410,6 +410,7 @@ def test_a_table_changes_targets_but_not_with_enter(chromium: Browser, system: S
             check_accessibility(page)
         page.locator("#url-0").press("Enter")
         expect(page.get_by_text("2 links cannot be created yet")).to_be_visible()
-        page.get_by_role("button", name="Change the targets of 2 existing links").click()
+        page.get_by_role("button", name="Change the targets of 2 existing links…").click()
+        page.get_by_role("button", name="Change the targets of 2 existing links", exact=True).click()
         expect(page.get_by_text("2 targets were changed.")).to_be_visible()
     assert httpx.get(f"{system.shortener}/{codes[0]}", timeout=5).headers["Location"] == "https://example.com/moved"

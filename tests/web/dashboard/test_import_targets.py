@@ -18,10 +18,15 @@ from urlshortener.web.dashboard.imports.updates import MAX_UPDATES
 OLD, NEW = "https://example.com/old", "https://example.com/new"
 
 
+async def compare(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
+    """Return the preview of the new targets. Press the button that leads to it, if there is one."""
+    return await send(browser, TableForm(page.text).fields, compare="yes") if 'name="compare"' in page.text else page
+
+
 async def change_targets(
     browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None
 ) -> httpx.Response:
-    [keys] = re.findall('name="targets" value="([^"]*)"', page.text)
+    [keys] = re.findall('name="targets" value="([^"]*)"', (await compare(browser, page)).text)
     return await send(browser, fields or TableForm(page.text).fields, targets=keys)
 
 
@@ -32,7 +37,7 @@ async def saved_targets(links: Links) -> dict[str, str]:
 async def test_an_edited_export_changes_the_targets_on_request(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, OLD, code="ant")
     await shorten(browser, "https://example.com/bee", code="bee")
-    page = await check(browser, (await browser.get("/ui/links.csv")).text.replace(OLD, NEW))
+    page = await compare(browser, await check(browser, (await browser.get("/ui/links.csv")).text.replace(OLD, NEW)))
     assert "Change the target of 1 existing link" in text_of(page)
     await send(browser, TableForm(page.text).fields)  # the button that creates links
     assert (await saved_targets(links))["ant"] == OLD
@@ -51,7 +56,7 @@ async def test_titles_and_new_links_are_offered_after_the_targets(browser: httpx
 
 async def test_the_preview_lists_the_parameters_that_would_be_lost(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, f"{OLD}?utm_source=mail&utm_campaign=spring", code="ant")
-    page = await check(browser, f"url,code,utm_source\n{NEW},ant,poster")
+    page = await compare(browser, await check(browser, f"url,code,utm_source\n{NEW},ant,poster"))
     assert re.findall(r"will be removed: ([\w, ]+)<", page.text) == ["utm_campaign"]
     await change_targets(browser, page)
     assert await saved_targets(links) == {"ant": f"{NEW}?utm_source=poster"}
@@ -76,14 +81,14 @@ async def test_no_change_is_offered_for_an_unclear_or_invalid_row(
         await shorten(browser, OLD, code=code)
     await links.service.delete(ADMIN, "bee")
     page = await check(browser, f"url,code,expires_at\n{rows}")
-    assert "cannot be created yet" in text_of(page) and 'name="targets"' not in page.text
+    assert "cannot be created yet" in text_of(page) and "Change the target" not in page.text
 
 
 async def test_a_link_that_was_changed_after_the_preview_keeps_its_target(
     browser: httpx.AsyncClient, links: Links
 ) -> None:
     await shorten(browser, OLD, code="ant")
-    page = await check(browser, f"url,code\n{NEW},ant")
+    page = await compare(browser, await check(browser, f"url,code\n{NEW},ant"))
     await links.service.update(ADMIN, "ant", Change(target="https://example.com/colleague"), NO_HOSTS)
     assert "No targets were changed. 1 link was not updated" in text_of(await change_targets(browser, page))
     assert await saved_targets(links) == {"ant": "https://example.com/colleague"}
@@ -94,7 +99,7 @@ async def test_a_code_that_was_typed_after_the_preview_changes_no_link(
 ) -> None:
     for code in ("ant", "bee"):
         await shorten(browser, OLD, code=code)
-    page = await check(browser, f"url,code\n{NEW},ant")
+    page = await compare(browser, await check(browser, f"url,code\n{NEW},ant"))
     await change_targets(browser, page, corrected(page, "ant", "bee"))
     assert await saved_targets(links) == {"ant": OLD, "bee": OLD}
 
@@ -111,7 +116,7 @@ async def test_many_targets_are_changed_in_steps(browser: httpx.AsyncClient) -> 
 
 async def test_a_target_that_was_not_previewed_is_shown_first(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, OLD, code="ant")
-    page = await check(browser, f"url,code\n{NEW},ant")
+    page = await compare(browser, await check(browser, f"url,code\n{NEW},ant"))
     page = await change_targets(browser, page, corrected(page, NEW, f"{NEW}er"))
     assert await saved_targets(links) == {"ant": OLD}
     await change_targets(browser, page)
@@ -121,7 +126,7 @@ async def test_a_target_that_was_not_previewed_is_shown_first(browser: httpx.Asy
 async def test_the_preview_shows_a_difference_at_the_end_of_a_long_url(browser: httpx.AsyncClient) -> None:
     url = f"{OLD}/{'a' * 300}?utm_campaign="
     await shorten(browser, f"{url}summer", code="ant")
-    assert "utm_campaign=summer" in text_of(await check(browser, f"url,code\n{url}spring,ant"))
+    assert "utm_campaign=summer" in text_of(await compare(browser, await check(browser, f"url,code\n{url}spring,ant")))
 
 
 async def test_an_export_with_disabled_and_expired_links_can_be_edited(
@@ -150,6 +155,7 @@ async def test_changing_targets_is_the_main_action_if_several_rows_change_and_no
     page = await check(browser, f"url,code\n{NEW},ant\n{other_row}")
     assert ('<button name="targets"' in page.text) == is_main_action
     assert ("cannot be created yet" in page.text) != is_main_action
+    assert 'name="finish"' not in (await compare(browser, page)).text
     assert "Use /ant-2" in text_of(await send(browser, TableForm(page.text).fields))
 
 

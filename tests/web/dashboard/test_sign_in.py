@@ -64,7 +64,7 @@ async def test_previews_do_not_use_up_a_sign_in_link(visitor: httpx.AsyncClient,
 
 async def test_a_wrong_key_does_not_sign_in(visitor: httpx.AsyncClient) -> None:
     response = await visitor.post("/ui/sign-in", data={"key": API_KEY + "x"})
-    assert "This is not the API key." in response.text
+    assert "This is not the admin API key." in response.text
     assert not visitor.cookies
 
 

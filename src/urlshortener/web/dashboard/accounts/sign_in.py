@@ -34,7 +34,7 @@ _OWN_PAGE = re.compile(
     r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|blocked-domains|branding|health|qr-codes)|\?)"
     r"[!-\[\]-~]{0,2000}"
 )
-_NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the API key.")
+_NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the admin API key.")
 
 Handler = Callable[[Request, Principal], Awaitable[Response]]
 
@@ -171,7 +171,7 @@ class SignIn:
         except Forbidden as refusal:
             return await self._form_page(form.get("next"), refusal.message, 403)
         if token is None and "key" in form:
-            return await self._form_page(form.get("next"), key_error=Message("This is not the API key."))
+            return await self._form_page(form.get("next"), key_error=Message("This is not the admin API key."))
         if token is None:
             error = Message("The e-mail address or the password is wrong.")
             return await self._form_page(form.get("next"), error, email=form.get("email", ""))

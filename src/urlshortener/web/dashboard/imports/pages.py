@@ -101,6 +101,7 @@ class ImportPages:
         *,
         updated: tuple[str, UpdateResult] | None = None,
         nothing_created: bool = False,
+        wants_targets: bool = False,
     ) -> Response:
         """Show a table with its errors, its duplicates and the values that differ from those of existing links."""
         new, _ = await _read_rows(request, table)
@@ -120,6 +121,7 @@ class ImportPages:
             new_targets=await updates.find_targets(table, errors),
             updated=updated,
             nothing_created=nothing_created,
+            wants_targets=wants_targets,
             created=await self._links.count_created(principal, state.key_prefix) if state.done else 0,
         )
 
@@ -132,7 +134,9 @@ class ImportPages:
         found = await find(table, await self._check(request, principal, table))
         result = await updates.save(found.values(), _words(texts[button]))
         errors = await self._check(request, principal, table)  # a row whose target was saved has no conflict any more
-        return await self._preview(request, principal, table, state, errors, updated=(button, result))
+        return await self._preview(
+            request, principal, table, state, errors, updated=(button, result), wants_targets=button == "targets"
+        )
 
     def _updates(self, request: Request, principal: Principal) -> LinkUpdates:
         return LinkUpdates(self._links, principal, self._public_url.own_hosts(request.scope))
@@ -165,7 +169,7 @@ class ImportPages:
         """Create the links of a table that was checked, check it again, update links, or return to its text."""
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
         state = ImportState.parse(_decode(texts["id"]))
-        wants_preview = table.is_reassigned or bool(texts.keys() & {"check", "remove", "remove_repeated"})
+        wants_preview = table.is_reassigned or bool(texts.keys() & {"check", "compare", "remove", "remove_repeated"})
         shows_unused = table.unused and (wants_preview or "back" in texts)
         if not (state.done or state.existing or shows_unused or any(map(any, table.rows))):
             raise InvalidBody(Message("The table is empty."))
@@ -179,7 +183,7 @@ class ImportPages:
                 table = await asyncio.to_thread(lambda: table.without(table.repeated_rows))
             if wants_preview:
                 errors = await self._check(request, principal, table)
-                return await self._preview(request, principal, table, state, errors)
+                return await self._preview(request, principal, table, state, errors, wants_targets="compare" in texts)
             if "titles" in texts or "targets" in texts:
                 return await self._update_links(request, principal, table, state, texts)
             checksums_to_skip = _words(texts.get("finish", b""))
@@ -363,19 +367,23 @@ async def _table_page(
     new_targets: Mapping[int, Update] | None = None,
     updated: tuple[str, UpdateResult] | None = None,
     nothing_created: bool = False,
+    wants_targets: bool = False,
     created: int = 0,
 ) -> Response:
     """Show the first part of a table.
 
     `duplicates` has the codes of links with the same target as a row. `created` counts the links of earlier parts.
     `nothing_created` means that the user has tried to create the links, but none were created. `updated` has the name
-    of the button that has just updated links, and the result.
+    of the button that has just updated links, and the result. With `wants_targets`, the new targets are previewed
+    even if the table also has other rows.
     """
     new_targets = new_targets or {}
     urls = {position: (link.target, change.values["target"]) for position, (link, change) in new_targets.items()}
     repeated = await asyncio.to_thread(lambda: table.repeated_rows)
     count = await asyncio.to_thread(sum, map(any, table.rows))
     new_count = count - len(existing or {})
+    needs_attention = created or nothing_created or table.warnings
+    only_changes_targets = not needs_attention and _only_changes_targets(new_count, errors, new_targets)
     return await render(
         "import_table.html",
         table=table.first_part(),
@@ -391,7 +399,7 @@ async def _table_page(
         existing=existing or {},
         new_titles=new_titles or {},
         new_targets=new_targets,
-        is_for_targets=not (created or nothing_created) and _is_for_targets(new_count, errors, new_targets),
+        is_for_targets=new_targets and (wants_targets or only_changes_targets),
         url_changes={position: describe_url_change(*pair) for position, pair in urls.items()},
         removed_parts=sorted({part for pair in urls.values() for part in removed_parts(*pair)}),
         max_updates=MAX_UPDATES,
@@ -408,8 +416,11 @@ async def _table_page(
     )
 
 
-def _is_for_targets(new_count: int, errors: RowErrors, new_targets: Collection[int]) -> bool:
-    """Whether all rows that are not skipped change a target. A single one may have a taken code by accident."""
+def _only_changes_targets(new_count: int, errors: RowErrors, new_targets: Collection[int]) -> bool:
+    """Whether all rows that are not skipped change a target.
+
+    A single row does not count, because its code may be taken by accident.
+    """
     return 1 < new_count == len(errors.conflicts) and len(new_targets) == min(new_count, MAX_UPDATES)
 
 
