@@ -124,8 +124,8 @@ async def test_the_page_of_a_link_describes_its_changes(browser: httpx.AsyncClie
     ("period", "mark"),
     [
         ("today", ""),
-        ("7d", "Target changed: Wed, Nov 25; Thu, Nov 26 Details"),
-        ("from=2026-11-23&to=2026-11-25", "Target changed: Wed, Nov 25 Details"),
+        ("7d", "Target changed: Wed, Nov 25; Thu, Nov 26 Export"),
+        ("from=2026-11-23&to=2026-11-25", "Target changed: Wed, Nov 25 Export"),
     ],
 )
 async def test_the_graph_marks_days_on_which_the_target_changed(
