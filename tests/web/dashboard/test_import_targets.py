@@ -18,15 +18,17 @@ from urlshortener.web.dashboard.imports.updates import MAX_UPDATES
 OLD, NEW = "https://example.com/old", "https://example.com/new"
 
 
-async def compare(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
+async def preview_targets(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
     """Return the preview of the new targets. Press the button that leads to it, if there is one."""
-    return await send(browser, TableForm(page.text).fields, compare="yes") if 'name="compare"' in page.text else page
+    if 'name="preview_targets"' not in page.text:
+        return page
+    return await send(browser, TableForm(page.text).fields, preview_targets="yes")
 
 
 async def change_targets(
     browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None
 ) -> httpx.Response:
-    [keys] = re.findall('name="targets" value="([^"]*)"', (await compare(browser, page)).text)
+    [keys] = re.findall('name="targets" value="([^"]*)"', (await preview_targets(browser, page)).text)
     return await send(browser, fields or TableForm(page.text).fields, targets=keys)
 
 
@@ -37,7 +39,9 @@ async def saved_targets(links: Links) -> dict[str, str]:
 async def test_an_edited_export_changes_the_targets_on_request(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, OLD, code="ant")
     await shorten(browser, "https://example.com/bee", code="bee")
-    page = await compare(browser, await check(browser, (await browser.get("/ui/links.csv")).text.replace(OLD, NEW)))
+    page = await preview_targets(
+        browser, await check(browser, (await browser.get("/ui/links.csv")).text.replace(OLD, NEW))
+    )
     assert "Change the target of 1 existing link" in text_of(page)
     await send(browser, TableForm(page.text).fields)  # the button that creates links
     assert (await saved_targets(links))["ant"] == OLD
@@ -56,7 +60,7 @@ async def test_titles_and_new_links_are_offered_after_the_targets(browser: httpx
 
 async def test_the_preview_lists_the_parameters_that_would_be_lost(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, f"{OLD}?utm_source=mail&utm_campaign=spring", code="ant")
-    page = await compare(browser, await check(browser, f"url,code,utm_source\n{NEW},ant,poster"))
+    page = await preview_targets(browser, await check(browser, f"url,code,utm_source\n{NEW},ant,poster"))
     assert re.findall(r"will be removed: ([\w, ]+)<", page.text) == ["utm_campaign"]
     await change_targets(browser, page)
     assert await saved_targets(links) == {"ant": f"{NEW}?utm_source=poster"}
@@ -88,7 +92,7 @@ async def test_a_link_that_was_changed_after_the_preview_keeps_its_target(
     browser: httpx.AsyncClient, links: Links
 ) -> None:
     await shorten(browser, OLD, code="ant")
-    page = await compare(browser, await check(browser, f"url,code\n{NEW},ant"))
+    page = await preview_targets(browser, await check(browser, f"url,code\n{NEW},ant"))
     await links.service.update(ADMIN, "ant", Change(target="https://example.com/colleague"), NO_HOSTS)
     assert "No targets were changed. 1 link was not updated" in text_of(await change_targets(browser, page))
     assert await saved_targets(links) == {"ant": "https://example.com/colleague"}
@@ -99,7 +103,7 @@ async def test_a_code_that_was_typed_after_the_preview_changes_no_link(
 ) -> None:
     for code in ("ant", "bee"):
         await shorten(browser, OLD, code=code)
-    page = await compare(browser, await check(browser, f"url,code\n{NEW},ant"))
+    page = await preview_targets(browser, await check(browser, f"url,code\n{NEW},ant"))
     await change_targets(browser, page, corrected(page, "ant", "bee"))
     assert await saved_targets(links) == {"ant": OLD, "bee": OLD}
 
@@ -116,7 +120,7 @@ async def test_many_targets_are_changed_in_steps(browser: httpx.AsyncClient) -> 
 
 async def test_a_target_that_was_not_previewed_is_shown_first(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, OLD, code="ant")
-    page = await compare(browser, await check(browser, f"url,code\n{NEW},ant"))
+    page = await preview_targets(browser, await check(browser, f"url,code\n{NEW},ant"))
     page = await change_targets(browser, page, corrected(page, NEW, f"{NEW}er"))
     assert await saved_targets(links) == {"ant": OLD}
     await change_targets(browser, page)
@@ -126,7 +130,9 @@ async def test_a_target_that_was_not_previewed_is_shown_first(browser: httpx.Asy
 async def test_the_preview_shows_a_difference_at_the_end_of_a_long_url(browser: httpx.AsyncClient) -> None:
     url = f"{OLD}/{'a' * 300}?utm_campaign="
     await shorten(browser, f"{url}summer", code="ant")
-    assert "utm_campaign=summer" in text_of(await compare(browser, await check(browser, f"url,code\n{url}spring,ant")))
+    assert "utm_campaign=summer" in text_of(
+        await preview_targets(browser, await check(browser, f"url,code\n{url}spring,ant"))
+    )
 
 
 async def test_an_export_with_disabled_and_expired_links_can_be_edited(
@@ -155,7 +161,7 @@ async def test_changing_targets_is_the_main_action_if_several_rows_change_and_no
     page = await check(browser, f"url,code\n{NEW},ant\n{other_row}")
     assert ('<button name="targets"' in page.text) == is_main_action
     assert ("cannot be created yet" in page.text) != is_main_action
-    assert 'name="finish"' not in (await compare(browser, page)).text
+    assert 'name="finish"' not in (await preview_targets(browser, page)).text
     assert "Use /ant-2" in text_of(await send(browser, TableForm(page.text).fields))
 
 

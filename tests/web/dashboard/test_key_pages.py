@@ -31,7 +31,7 @@ async def test_a_new_key_is_shown_once_and_can_be_revoked(browser: httpx.AsyncCl
     page = await browser.get("/ui/keys")
     assert "us_" not in page.text
     assert 'href="http://s.example/docs"' in page.text
-    assert f"Newsletter …{ending}" in text_of(page) and role_of(page, "Newsletter") == "viewer"
+    assert f"Newsletter …{ending} · Viewer" in text_of(page) and role_of(page, "Newsletter") == "viewer"
     assert "created Nov 23, 2026 by admin, never used, valid until Dec 31, 2030" in text_of(page)
     [key] = re.findall('name="revoke" value="([^"]*)"', page.text)
     assert f"Revoke the key “Newsletter …{ending}”?" in text_of(await browser.post("/ui/keys", data={"revoke": key}))

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, tzinfo
 from typing import Any
 
-from urlshortener.errors import CodeTaken, InvalidBody, InvalidCode, InvalidRequest
+from urlshortener.errors import InvalidBody, InvalidCode, InvalidRequest
 from urlshortener.links.codes import MAX_CUSTOM_LENGTH, check_new_code
 from urlshortener.links.link import Change, Link
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
@@ -281,15 +281,15 @@ def error_message(error: InvalidRequest, **values: str) -> str:
     return f"{_LABELS[name]} {rest.replace('expires_at', 'the expiry date')}" if name in _LABELS else text
 
 
-def taken_code_error(link: Link) -> CodeTaken:
+def taken_code_error(link: Link) -> InvalidRequest:
     """Return an error that says which link has the requested code."""
     if link.is_deleted:
         text = Message(
             "The short link /%(code)s was deleted, but is still reserved. Restore it or choose another.", code=link.code
         )
-        return CodeTaken(link.code, text)
+        return InvalidRequest(text, "code")
     url = truncate(link.target, _MAX_URL_LENGTH)
-    return CodeTaken(link.code, Message("The short link /%(code)s already leads to %(url)s", code=link.code, url=url))
+    return InvalidRequest(Message("The short link /%(code)s already leads to %(url)s", code=link.code, url=url), "code")
 
 
 def read_end(text: str, zone: tzinfo) -> datetime:

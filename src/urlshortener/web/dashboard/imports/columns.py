@@ -10,6 +10,7 @@ from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import Table, TableRow
 from urlshortener.transfer.spreadsheet import match_columns, redundant_columns, unknown_columns
 from urlshortener.web.dashboard.link_form import with_scheme
+from urlshortener.web.dashboard.render import truncate
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, parameters_of
 from urlshortener.web.translation import translate
 
@@ -62,7 +63,7 @@ class Cells(NamedTuple):
 
 
 def read_cells(table: Table, rows: Sequence[TableRow]) -> Cells:
-    """Assign the columns of a table to fields. `rows` are its rows. Raises InvalidBody.
+    """Assign the columns of a table to fields. Raises InvalidBody.
 
     If several columns could contain the targets, none of them is used, so that the user has to choose one.
     """
@@ -72,7 +73,9 @@ def read_cells(table: Table, rows: Sequence[TableRow]) -> Cells:
     if len(places) == 1:
         names = ["url" if place in places else name for place, name in enumerate(names)]
         if (name := table.names[places[0]]) and not _is_url_name(name):
-            warnings.append(Message("The column “%(name)s” is used as the target URL.", name=name[:_MAX_QUOTED_LENGTH]))
+            warnings.append(
+                Message("The column “%(name)s” is used as the target URL.", name=truncate(name, _MAX_QUOTED_LENGTH))
+            )
     elif places:
         warnings.append(Message("Several columns contain URLs. Choose which one is the target URL."))
     warnings += [*_without_name(names, rows), *_merged_rows(rows, table.separator)]
@@ -100,8 +103,7 @@ def _parameter_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Mappin
         if word in words and parameter not in columns.values():
             place = words.index(word)
             # In a table of redirects, the column `Source` has paths or URLs.
-            cells = (cell for row in rows for cell in row.cells[place : place + 1])
-            if word not in ("source", "quelle") or not any("/" in cell for cell in cells):
+            if word not in ("source", "quelle") or not any("/" in cell for cell in _column(rows, place)):
                 columns[names[place]] = parameter
     return columns if len(columns) > 1 else explicit
 
@@ -128,7 +130,7 @@ def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequenc
     fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}
     has_title = "title" in map(plain_name, names)
     for place, name in enumerate(names):
-        cells = (cell for row in rows for cell in row.cells[place : place + 1])
+        cells = _column(rows, place)
         if has_title and plain_name(name) == "name" and all(map(_LIKELY_CODE.fullmatch, cells)):
             fields[name] = "code"
         elif (other := _OTHER_LABELS.get(name.lower())) and other not in fields.values():
@@ -143,19 +145,24 @@ def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequenc
 
 def _find_url_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[int]:
     """If the column `url` is missing, return the positions of the columns that could be meant."""
-    if any(find(name, ["url"]) or _URL.match(name) for name in names):  # a link must not be lost as the header
+    if any(find(name, ["url"]) or _URL.match(name) for name in names):  # the first row may be a link
         return []
     unknown = {"", *unknown_columns(names)}
     columns = {
-        place: ["".join(row.cells[place : place + 1]) for row in rows[:_SAMPLED_ROWS]]
+        place: list(_column(rows[:_SAMPLED_ROWS], place))
         for place, name in enumerate(names)
         if name in unknown and name.lower() not in {*_OTHER_LABELS, *_AMBIGUOUS_NAMES}
     }
-    # The name is not enough, because `Ziel` also means a goal.
+    # The name is not enough, because the German `Ziel` also means "goal".
     by_name = [place for place, cells in columns.items() if _is_url_name(names[place]) and _has_host(cells)]
     places = by_name or [place for place, cells in columns.items() if _is_url_column(cells)]
-    can_choose = all(names[place] for place in places)
-    return places if len(places) == 1 or can_choose else []
+    if len(places) > 1 and not all(names[place] for place in places):
+        return []  # the page cannot offer a column that has no name
+    return places
+
+
+def _column(rows: Sequence[TableRow], place: int) -> Iterable[str]:
+    return (row.cells[place] if place < len(row.cells) else "" for row in rows)
 
 
 def _has_host(cells: Sequence[str]) -> bool:
@@ -179,7 +186,7 @@ def _skipped_text(table: Table) -> Iterable[str]:
             yield Message(
                 "Row %(row)s is not imported, because it is above the names of the columns: “%(text)s”",
                 row=number,
-                text=text[:_MAX_QUOTED_LENGTH],
+                text=truncate(text, _MAX_QUOTED_LENGTH),
             )
 
 

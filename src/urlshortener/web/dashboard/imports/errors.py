@@ -75,8 +75,7 @@ def find_repeated_codes(
     """
     if "code" not in table.columns:
         return {}
-    column = table.columns.index("code")
-    codes = {fold_case(_read_code(table.rows[position][column])) for position in errors}
+    codes = set(table.only(list(errors)).folded_codes)
     return {
         position: RepeatedCode(row.code)
         for position, row in new.items()
@@ -101,8 +100,7 @@ async def _find_candidates(
 
 def _choose_codes(candidates: Mapping[int, Sequence[str]], table: LinkTable) -> dict[int, str]:
     """Return the first candidate of each row that is neither in the table nor chosen for another row."""
-    column = table.columns.index("code")
-    used = {fold_case(_read_code(cells[column])) for cells in table.rows}
+    used = set(table.folded_codes)
     chosen = {}
     for position, codes in candidates.items():
         if code := next((code for code in codes if fold_case(code) not in used), None):

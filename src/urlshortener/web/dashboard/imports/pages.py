@@ -43,6 +43,7 @@ from urlshortener.web.public_url import PublicUrl
 _MAX_TABLE_BYTES = 4 * 1024 * 1024
 _MAX_BYTES = _MAX_TABLE_BYTES + 768 * 1024  # the form that the page sends back is larger than the table
 _TOO_LARGE = Message("The table is larger than 4 MiB. %(advice)s", advice=ADVICE)
+_PREVIEW_BUTTONS = {"check", "preview_targets", "remove", "remove_repeated"}
 _SHOWN_ROWS = 100
 _RETRY_SECONDS = 5
 
@@ -169,7 +170,7 @@ class ImportPages:
         """Create the links of a table that was checked, check it again, update links, or return to its text."""
         table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
         state = ImportState.parse(_decode(texts["id"]))
-        wants_preview = table.is_reassigned or bool(texts.keys() & {"check", "compare", "remove", "remove_repeated"})
+        wants_preview = table.is_reassigned or bool(texts.keys() & _PREVIEW_BUTTONS)
         shows_unused = table.unused and (wants_preview or "back" in texts)
         if not (state.done or state.existing or shows_unused or any(map(any, table.rows))):
             raise InvalidBody(Message("The table is empty."))
@@ -183,7 +184,9 @@ class ImportPages:
                 table = await asyncio.to_thread(lambda: table.without(table.repeated_rows))
             if wants_preview:
                 errors = await self._check(request, principal, table)
-                return await self._preview(request, principal, table, state, errors, wants_targets="compare" in texts)
+                return await self._preview(
+                    request, principal, table, state, errors, wants_targets="preview_targets" in texts
+                )
             if "titles" in texts or "targets" in texts:
                 return await self._update_links(request, principal, table, state, texts)
             checksums_to_skip = _words(texts.get("finish", b""))
@@ -378,12 +381,13 @@ async def _table_page(
     even if the table also has other rows.
     """
     new_targets = new_targets or {}
-    urls = {position: (link.target, change.values["target"]) for position, (link, change) in new_targets.items()}
     repeated = await asyncio.to_thread(lambda: table.repeated_rows)
     count = await asyncio.to_thread(sum, map(any, table.rows))
     new_count = count - len(existing or {})
     needs_attention = created or nothing_created or table.warnings
     only_changes_targets = not needs_attention and _only_changes_targets(new_count, errors, new_targets)
+    previewed = new_targets if wants_targets or only_changes_targets else {}
+    urls = {position: (link.target, change.values["target"]) for position, (link, change) in previewed.items()}
     return await render(
         "import_table.html",
         table=table.first_part(),
@@ -399,7 +403,7 @@ async def _table_page(
         existing=existing or {},
         new_titles=new_titles or {},
         new_targets=new_targets,
-        is_for_targets=new_targets and (wants_targets or only_changes_targets),
+        previews_targets=bool(previewed),
         url_changes={position: describe_url_change(*pair) for position, pair in urls.items()},
         removed_parts=sorted({part for pair in urls.values() for part in removed_parts(*pair)}),
         max_updates=MAX_UPDATES,

@@ -7,7 +7,7 @@ import io
 import itertools
 import re
 import zlib
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
@@ -210,11 +210,10 @@ class LinkTable:
         return {positions[index]: row for index, row in found.items() if isinstance(row, NewLink) and row.code}
 
     @property
-    def repeated_codes(self) -> Container[str]:
-        """The codes that are in several rows, after `fold_case`."""
-        cells = (row[place] for place, name in enumerate(self.columns) if name == "code" for row in self.rows)
-        counts = Counter(fold_case(unescape_formula(cell)) for cell in cells)
-        return {code for code, count in counts.items() if count > 1}
+    def folded_codes(self) -> Sequence[str]:
+        """The code of each row, after `fold_case`. The table must have the column `code`."""
+        place = self.columns.index("code")
+        return [fold_case(unescape_formula(row[place].strip())) for row in self.rows]
 
     def _with_parameters_in_urls(self) -> Iterable[Sequence[str]]:
         """Yield the header and the rows. The values of the UTM columns are moved into the URLs."""

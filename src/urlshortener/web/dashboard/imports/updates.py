@@ -2,6 +2,7 @@
 
 import asyncio
 import zlib
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
@@ -91,12 +92,12 @@ class LinkUpdates:
         }
         if not rows:
             return {}
-        repeated = await asyncio.to_thread(lambda: table.repeated_codes)
+        uses = await asyncio.to_thread(lambda: Counter(table.folded_codes))
         saved = await self._links.get_many(self._principal, list(rows))
         different = (
             (position, Update(saved[code], Change(target=url)))
             for code, (position, url) in rows.items()
-            if code in saved and not saved[code].is_deleted and fold_case(code) not in repeated
+            if code in saved and not saved[code].is_deleted and uses[fold_case(code)] == 1
         )
         return dict(islice(different, MAX_UPDATES))
 
