@@ -21,7 +21,7 @@ LONG_URLS = [f"https://example.com/{n}" for n in range(2_100)]
 async def test_tags_are_added_to_all_parts_of_a_table_and_corrected_in_one_field(
     browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for name in ("pages.PART_ROWS", "pages._SHOWN_ROWS", "table.PART_ROWS"):
+    for name in ("pages.PART_ROWS", "preview.PART_ROWS", "preview._SHOWN_ROWS", "table.PART_ROWS"):
         monkeypatch.setattr(f"urlshortener.web.dashboard.imports.{name}", 1)
     fields = TableForm((await check(browser, TABLE)).text).fields
     assert (await send(browser, fields, added_tags="x" * 257)).status_code == 422
