@@ -108,8 +108,9 @@ async def press(browser: httpx.AsyncClient, page: httpx.Response, label: str) ->
 
 
 async def press_undo(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
-    """Press "Undo" in the message above the list."""
-    [(action, content)] = re.findall('(?s)<form id="undo"[^>]* action="([^"]+)"(.*?)</form>', page.text)
+    """Press "Undo" in the message above the list, or at the end of an import."""
+    forms = re.findall('(?s)<form [^>]*action="([^"]+)"(.*?)</form>', page.text)
+    [(action, content)] = [form for form in forms if re.search("<button [^>]*>Undo<", form[1])]
     fields: dict[str, list[str]] = {}
     for name, value in re.findall(r'name="(\w+)" value="([^"]*)"', content):
         fields.setdefault(name, []).append(value)

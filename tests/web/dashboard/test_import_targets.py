@@ -8,12 +8,13 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.dashboard.imports import Fields, TableForm, check, corrected, create, send
-from tests.web.dashboard.pages import shorten, text_of
+from tests.web.dashboard.pages import follow, press_undo, shorten, text_of
 from tests.web.dashboard.undo import NO_HOSTS
 from urlshortener.links.link import Change
 from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard.imports.table import PART_ROWS
 from urlshortener.web.dashboard.imports.updates import MAX_UPDATES
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE
 
 OLD, NEW = "https://example.com/old", "https://example.com/new"
 
@@ -32,6 +33,10 @@ async def change_targets(
     return await send(browser, fields or TableForm(page.text).fields, targets=keys)
 
 
+def table_of(url: str, codes: list[str]) -> str:
+    return "url,code\n" + "".join(f"{url},{code}\n" for code in codes)
+
+
 async def saved_targets(links: Links) -> dict[str, str]:
     return {link.code: link.target for link in (await links.service.list(ADMIN, 10)).links}
 
@@ -48,6 +53,22 @@ async def test_an_edited_export_changes_the_targets_on_request(browser: httpx.As
     assert "Import finished 1 target was changed." in text_of(await change_targets(browser, page))
     assert await saved_targets(links) == {"ant": NEW, "bee": "https://example.com/bee"}
     assert "There were no new targets to save." in text_of(await change_targets(browser, page))
+
+
+async def test_changed_targets_can_be_undone(browser: httpx.AsyncClient, links: Links) -> None:
+    for code in ("ant", "bee"):
+        await shorten(browser, f"{OLD}/{code}", code=code)
+    page = await change_targets(browser, await check(browser, f"url,code\n{NEW},ant\n{NEW},bee"))
+    assert "Undid the change to /ant, /bee." in text_of(await press_undo(browser, page))
+    assert await saved_targets(links) == {"ant": f"{OLD}/ant", "bee": f"{OLD}/bee"}
+
+
+async def test_more_than_one_page_of_changed_targets_is_undone_in_the_activity(browser: httpx.AsyncClient) -> None:
+    codes = [f"ant{number}" for number in range(LINKS_ON_A_PAGE + 1)]
+    await create(browser, TableForm((await check(browser, table_of(OLD, codes))).text).fields)
+    page = await change_targets(browser, await check(browser, table_of(NEW, codes)))
+    assert 'name="undo"' not in page.text
+    assert "Undo several actions" in (await browser.get(follow(page, "Review or undo the change"))).text
 
 
 async def test_titles_and_new_links_are_offered_after_the_targets(browser: httpx.AsyncClient, links: Links) -> None:

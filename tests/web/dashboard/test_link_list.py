@@ -269,7 +269,7 @@ async def test_several_deleted_links_are_restored_together(browser: httpx.AsyncC
     confirmation = await change(browser, "/ui/change?tag=sale", action="delete", all="yes")
     deleted = await change(browser, "/ui/change?tag=sale", **hidden_fields(confirmation))
     page = await browser.get(deleted.headers["Location"])
-    assert "Deleted 3 links. Show deleted links" in text_of(page)
+    assert "Deleted /ant, /bee, /cat. Undo" in text_of(page) and "Show deleted links" in page.text
     assert "Restore the selected links" in text_of(await browser.get("/ui?state=deleted"))
     await change(browser, "/ui/change?state=deleted", action="restore", code=["ant", "cat"])
     assert {*await found(browser)} == {"ant", "cat"}

@@ -203,7 +203,7 @@ async def test_all_links_to_the_domain_of_a_link_are_disabled(browser: httpx.Asy
     confirmation = await change(browser, "/ui/change?domain=shop.evil.example", action="disable", all="yes")
     changed = await change(browser, "/ui/change?domain=shop.evil.example", **hidden_fields(confirmation))
     result = await result_of(browser, changed)
-    assert "Disabled 2 links." in result and "Block this domain" in result
+    assert "Disabled /bad, /bad2." in result and "Block this domain" in result
     assert {*await found(browser, state="disabled")} == {"bad", "bad2"}
 
     await shorten(browser, "https://shop.evil.example/3")

@@ -1,4 +1,4 @@
-"""The button "Undo" that the list shows after an action on selected links."""
+"""The button "Undo" that the list shows after an action."""
 
 from datetime import timedelta
 from typing import Any
@@ -7,7 +7,8 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.pages import change, follow, press_undo, text_of
+from tests.web.dashboard.pages import change, follow, hidden_fields, press_undo, sign_in, text_of
+from urlshortener.accounts.people import People
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
 from urlshortener.links.history import changed_fields
 from urlshortener.links.link import Change, Link
@@ -15,6 +16,7 @@ from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE
 
 HOSTS = OwnHosts((), ())
 BEN = Principal("ben@example.org", Role.EDITOR)
@@ -213,3 +215,49 @@ async def test_an_action_is_confirmed_without_undo_if_the_history_cannot_be_read
 
     monkeypatch.setattr(links.service, "histories", fail)
     assert "Disabled /cat, /dog. Select again" in text_of(await act(browser, action="disable"))
+
+
+async def change_all(browser: httpx.AsyncClient, **fields: str) -> httpx.Response:
+    """Confirm an action for all links whose target contains `example`, and return the list."""
+    question = await change(browser, "/ui/change?q=example", **fields, all="yes")
+    changed = await change(browser, "/ui/change?q=example", **hidden_fields(question))
+    return await browser.get(changed.headers["Location"])
+
+
+@pytest.mark.parametrize("action", ["disable", "remove_end", "delete"])
+async def test_a_change_of_all_matching_links_can_be_undone(
+    browser: httpx.AsyncClient, links: Links, action: str
+) -> None:
+    before = await read(links)
+    await press_undo(browser, await change_all(browser, action=action))
+    after = await read(links)
+    assert after[0].version > before[0].version and not any(map(changed_fields, before, after))
+
+
+async def test_admins_can_undo_a_change_of_more_than_one_page_in_the_activity(
+    browser: httpx.AsyncClient, links: Links, people: People, clock: Clock
+) -> None:
+    await links.service.create_many(ADMIN, [NewLink(NEW)] * (LINKS_ON_A_PAGE - 1), HOSTS)
+    clock.advance(minutes=1)
+    page = await change_all(browser, action="disable")
+    assert 'id="undo"' not in page.text
+    activity = text_of(await browser.get(follow(page, "Review or undo the change")))
+    assert f"disabled {LINKS_ON_A_PAGE + 1} links" in activity and "Undo only these changes" in activity
+    await sign_in(browser, people, Role.EDITOR)
+    assert "Review or undo" not in (await change_all(browser, action="enable")).text
+
+
+async def test_there_is_no_undo_if_all_links_would_redirect_to_a_blocked_domain(browser: httpx.AsyncClient) -> None:
+    for domain in ("cat.example", "dog.example"):
+        await browser.post("/ui/blocked-domains", data={"domain": domain}, follow_redirects=True)
+    page = await act(browser, action="disable")
+    assert "Disabled /cat, /dog." in text_of(page) and 'id="undo"' not in page.text
+
+
+async def test_more_than_one_page_of_deleted_links_is_restored_from_their_list(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await links.service.create_many(ADMIN, [NewLink(NEW)] * (LINKS_ON_A_PAGE - 1), HOSTS)
+    page = await change_all(browser, action="delete")
+    assert 'id="undo"' not in page.text
+    assert "Restore the selected links" in text_of(await browser.get(follow(page, "Show deleted links")))

@@ -14,6 +14,8 @@ from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import MAX_ADDED_TAGS_LENGTH, PART_ROWS, LinkTable
 from urlshortener.web.dashboard.imports.updates import MAX_UPDATES, Update, UpdateResult
+from urlshortener.web.dashboard.links.list_undo import Undo
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE
 from urlshortener.web.dashboard.render import render
 
 _SHOWN_ROWS = 100
@@ -61,12 +63,20 @@ async def show_preview(
         created_url=result_url(state),
         problem=problem,
         updated=updated,
+        undo=updated and _undo_of(*updated),
         nothing_created=nothing_created,
         labels=COLUMNS,
         shown=_SHOWN_ROWS,
         max_updates=MAX_UPDATES,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
     )
+
+
+def _undo_of(button: str, result: UpdateResult) -> Undo | None:
+    """Return how the list can undo a change of targets, or None if it cannot."""
+    if button != "targets" or not 0 < len(result.saved) <= LINKS_ON_A_PAGE:
+        return None
+    return Undo("set_target", {link.code: link.version for link in result.saved})
 
 
 def _only_changes_targets(new_count: int, findings: Findings) -> bool:

@@ -37,7 +37,7 @@ class Update(NamedTuple):
 class UpdateResult(NamedTuple):
     """What happened to the previewed updates."""
 
-    saved: int
+    saved: Sequence[Link]  # with their new values
     conflicts: int  # links that were not updated, because they or their rows have changed since the preview
 
 
@@ -105,12 +105,13 @@ class LinkUpdates:
         """Save the updates whose `preview_key` is in `previewed`. After Unavailable, the call can be repeated."""
         previewed_ids = {key.partition(":")[0] for key in previewed}
         requested = [update for update in updates if update.link.id.hex in previewed_ids]
-        saved = 0
+        saved = []
         for link, change in (update for update in requested if update.preview_key in previewed):
             with suppress(LinkChanged, NotFound):
-                await self._links.update(self._principal, link.code, change, self._own_hosts, version=link.version)
-                saved += 1
-        return UpdateResult(saved, len(requested) - saved)
+                saved.append(
+                    await self._links.update(self._principal, link.code, change, self._own_hosts, version=link.version)
+                )
+        return UpdateResult(saved, len(requested) - len(saved))
 
     async def _check(
         self, table: LinkTable, positions: Collection[int]

@@ -14,7 +14,7 @@ from starlette.responses import Response
 
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
-from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.bulk_change import BulkChange, ChangedLinks
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, DISABLED, LinkFilter
@@ -28,7 +28,7 @@ from urlshortener.web.dashboard.clicks.view import ALL_TIME, PERIODS, View
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields
 from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
 from urlshortener.web.dashboard.links.list_undo import Undo, apply_undo, find_undo
-from urlshortener.web.dashboard.links.list_view import STATES, ListView
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, ListView
 from urlshortener.web.dashboard.links.target_form import is_confirmed, read_target_change, show_target_form
 from urlshortener.web.dashboard.render import (
     count_links,
@@ -131,6 +131,13 @@ def with_restore_note(message: str, service: LinkService, restored: Iterable[Lin
 def tag_message(query: QueryParams) -> str:
     """Return the message that confirms that a tag was renamed or deleted, or an empty string."""
     return message_of(query["done"], query.get("count", ""), ()) if query.get("done") in _TAG_ACTIONS else ""
+
+
+def is_large_change(query: QueryParams) -> bool:
+    """Whether the list confirms a change of too many links for "Undo". Admins can undo it on the page "Activity"."""
+    action, count = query.get("done", ""), query.get("count", "")
+    can_be_undone = action in _ACTIONS.keys() - {"erase", *_TAG_ACTIONS}
+    return can_be_undone and bool(COUNT.fullmatch(count)) and int(count) > LINKS_ON_A_PAGE
 
 
 _PAGES = {"print": QR_CODES, "download": DOWNLOAD}
@@ -247,7 +254,20 @@ class ChangePages:
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
         changed = await self._links.change_many(principal, codes, change, own_hosts)
-        if change.delete:  # the list offers to restore them
+        return await self._offer_undo(principal, view, form, changed, own_hosts, codes=codes)
+
+    async def _offer_undo(
+        self,
+        principal: Principal,
+        view: ListView,
+        form: Mapping[str, str],
+        changed: ChangedLinks,
+        own_hosts: OwnHosts,
+        *,
+        codes: Sequence[str],
+    ) -> Response:
+        """Return to the list after a change of at most one page of links."""
+        if form["action"] == "delete":  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
         undo = await find_undo(self._links, principal, form["action"], changed.links, own_hosts)
         return _finished(view, form, changed.count if undo is None else len(undo.versions), codes, undo)
@@ -291,16 +311,19 @@ class ChangePages:
         with _reporting_earlier_changes(count):
             changed = await self._links.change_many(principal, selection, change, own_hosts, after)
         count += changed.count
+        if changed.next is None and form["action"] in _TAG_ACTIONS:
+            return await self._finish_tag(principal, view, form, count)
+        if changed.next is None and 0 < count == changed.count <= LINKS_ON_A_PAGE:
+            codes = [link.code for link in changed.links]
+            return await self._offer_undo(principal, view, form, changed, own_hosts, codes=codes)
         if changed.next is None:
-            return await self._finish(principal, view, form, count)
+            return _finished(view, form, count)
         total = max(parse_count(form["total"]), count)
         fields = [*_next_step_fields(form, total).items(), ("count", count), ("cursor", format_cursor(changed.next))]
         return await show_progress(_title(view, form, total), view.url_of("/ui/change"), fields, count, total)
 
-    async def _finish(self, principal: Principal, view: ListView, form: Mapping[str, str], count: int) -> Response:
-        """Redirect after the last step. If the links have lost a tag, rename or delete the tag itself first."""
-        if form["action"] not in _TAG_ACTIONS:
-            return _finished(view, form, count)
+    async def _finish_tag(self, principal: Principal, view: ListView, form: Mapping[str, str], count: int) -> Response:
+        """Rename or delete a tag that has been removed from all its links, and redirect."""
         if count and form["action"] == "rename_tag":
             await self._links.tags.finish_rename(principal, view.tag, form["tag"])
         elif count:

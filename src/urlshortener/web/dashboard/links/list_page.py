@@ -41,7 +41,7 @@ from urlshortener.web.dashboard.link_form import (
     target_of,
     with_typed_tag,
 )
-from urlshortener.web.dashboard.links.change_pages import FailedChange, message_of, with_restore_note
+from urlshortener.web.dashboard.links.change_pages import FailedChange, is_large_change, message_of, with_restore_note
 from urlshortener.web.dashboard.links.list_undo import Undo
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, SORTS, STATES, ListView, common_tags
 from urlshortener.web.dashboard.links.list_view import PERIODS as LIST_PERIODS
@@ -281,6 +281,7 @@ class ListPages:
             deleted=deleted,
             undo=undo,
             has_undo_failed=request.query_params.get("done") in ("undo_failed", "undo_partly_failed"),
+            is_large_change=is_large_change(request.query_params),
             can_restore=request.query_params.get("done") == "delete",
             links=page.links,
             new_tag_name=view.tag and not page.links and await self._links.tags.find_new_name(principal, view.tag),

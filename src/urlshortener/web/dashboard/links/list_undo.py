@@ -67,22 +67,26 @@ async def find_undo(
 ) -> Undo | None:
     """Return how to undo the action that has just written these links. Links that it left as they were are omitted.
 
-    Return None if it cannot be undone, for example because all old expiry dates have passed.
+    Return None if it cannot be undone, for example because all old expiry dates have passed, or a domain is blocked.
     """
     if action not in _CHANGED_FIELDS:
         return None
     try:
         histories = await links.histories(principal, [link.code for link in changed], SEARCHED_CHANGES)
+        changes = [
+            (link, change)
+            for link in changed
+            if link.code in histories and (change := _find_latest_change(link, histories[link.code], action))
+        ]
+        if changes and not any(_is_allowed(links, link, _old_values(change), own_hosts) for link, change in changes):
+            return None
     except Unavailable:  # the action has succeeded, so this must not look like an error
         return None
-    changes = {
-        link.code: change
-        for link in changed
-        if link.code in histories and (change := _find_latest_change(link, histories[link.code], action))
-    }
-    if changes and not any(links.is_valid(_old_values(change), own_hosts) for change in changes.values()):
-        return None
-    return Undo(action, {code: change.version for code, change in changes.items()})
+    return Undo(action, {link.code: change.version for link, change in changes})
+
+
+def _is_allowed(links: LinkService, link: Link, change: Change, own_hosts: OwnHosts) -> bool:
+    return links.is_valid(change, own_hosts) and not links.blocked_domains_added_by(link, change)
 
 
 def _find_latest_change(link: Link, history: LinkHistory, action: str) -> LinkChange | None:
