@@ -292,6 +292,16 @@ async def test_the_undo_of_activity_lists_links_to_a_blocked_domain_for_review(
     assert await found(browser) == await found(browser, state="disabled") == ["disabled"]
 
 
+async def test_the_history_offers_no_undo_while_it_would_lead_to_a_blocked_domain(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, EVIL, code="cat")
+    await change(browser, action="disable", code="cat")
+    await submit(browser, domain="evil.example")
+    page = await browser.get("/ui/links/cat?tab=history")
+    assert "cannot be undone: blocked domain" in page.text and 'name="undo"' not in page.text
+    await submit(browser, unblock="evil.example")
+    assert 'name="undo"' in (await browser.get("/ui/links/cat?tab=history")).text
+
+
 async def test_the_parent_of_a_blocked_subdomain_is_suggested_but_not_blocked(browser: httpx.AsyncClient) -> None:
     page = await submit(browser, domain="www.evil.example")
     form = await browser.get(follow(page, "Block evil.example and all its subdomains…"))

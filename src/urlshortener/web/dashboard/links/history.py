@@ -1,12 +1,14 @@
 """Decides whether and how a change in the history of a link can be undone."""
 
+from contextlib import suppress
 from datetime import datetime
 from enum import Enum, auto
 
-from urlshortener.errors import LinkChanged
+from urlshortener.errors import LinkChanged, Unavailable
 from urlshortener.links.history import LinkChange, LinkHistory
 from urlshortener.links.link import Change, Link
 from urlshortener.links.reversal import is_undone, plan_reversal, values_to_restore, was_changed_again
+from urlshortener.links.service import LinkService
 
 
 class UndoState(Enum):
@@ -16,6 +18,7 @@ class UndoState(Enum):
     DIRECT = auto()  # one click restores all old values
     REVIEW = auto()  # the settings are filled in with the old values that were not changed again
     OLD_TARGET = auto()  # the settings are filled in with the old target
+    BLOCKED = auto()  # the link would redirect to a blocked domain
     CHANGED_AGAIN = auto()
     IMPOSSIBLE = auto()
 
@@ -33,6 +36,18 @@ def undo_state(change: LinkChange, link: Link, history: LinkHistory, now: dateti
     if "target" in change.fields and change.fields["target"][0] != link.target:
         return UndoState.OLD_TARGET
     return UndoState.CHANGED_AGAIN if is_outdated else UndoState.IMPOSSIBLE
+
+
+def shown_undo_state(
+    links: LinkService, change: LinkChange, link: Link, history: LinkHistory, now: datetime
+) -> UndoState:
+    """Like `undo_state`, but BLOCKED if a direct undo would be refused because of a blocked domain."""
+    state = undo_state(change, link, history, now)
+    if state is UndoState.DIRECT:
+        with suppress(Unavailable):  # the undo itself checks the domain again
+            if links.blocked_domains_added_by(link, Change(**values_to_restore(change, link, history))):
+                return UndoState.BLOCKED
+    return state
 
 
 def plan_direct_undo(version: int, link: Link, history: LinkHistory, now: datetime) -> Change | None:

@@ -38,7 +38,7 @@ from urlshortener.web.dashboard.link_form import (
     settings_form,
     with_typed_tag,
 )
-from urlshortener.web.dashboard.links.history import UndoState, plan_direct_undo, undo_state
+from urlshortener.web.dashboard.links.history import UndoState, plan_direct_undo, shown_undo_state
 from urlshortener.web.dashboard.links.list_view import ListView
 from urlshortener.web.dashboard.links.qr_codes import read_style
 from urlshortener.web.dashboard.render import (
@@ -149,7 +149,7 @@ class LinkPages:
             await self._links.update(principal, link.code, undo, own_hosts, version=link.version)
 
     def _history_values(self, request: Request, link: Link, history: LinkHistory) -> dict[str, Any]:
-        state_of = partial(undo_state, link=link, history=history, now=self._now())
+        state_of = partial(shown_undo_state, self._links, link=link, history=history, now=self._now())
         undone = [change for change in history.changes if str(change.version) == request.query_params.get("undone")]
         first = page_start(request, "changes")
         candidates = history.changes[first : first + _CHANGES_ON_A_PAGE]
