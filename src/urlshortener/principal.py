@@ -60,7 +60,7 @@ class Principal:
         if not self.has(role):
             raise Forbidden(
                 Message(
-                    "This requires the role %(role)s, but %(name)s has the role %(actual)s.",
+                    "This requires at least the role %(role)s, but %(name)s has the role %(actual)s.",
                     role=_NAMES[role],
                     name=self.name,
                     actual=_NAMES[self.role],

@@ -86,7 +86,7 @@ def test_the_focus_stays_in_its_row_after_an_action_in_the_activity(chromium: Br
         row = page.get_by_role("listitem").filter(has_text=f"created {code}")
         row.get_by_text("More", exact=True).press("Enter")
         row.get_by_role("button", name=f"Disable {code}").press("Enter")
-        expect(row).to_contain_text("now disabled")
+        expect(row).to_contain_text("currently disabled")
         expect(row).to_be_focused()
 
 

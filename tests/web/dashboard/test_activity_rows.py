@@ -29,7 +29,9 @@ async def test_a_bulk_change_is_one_row_and_does_not_hide_an_earlier_change(
     page = await browser.get("/ui/activity")
     text = text_of(page)
     assert "key ci disabled 120 links /link119 /link118 /link117 Show each one" in text
-    assert f"After: {EVIL}" in text and "admin created 120 links /link119 now disabled Target: example.com/" in text
+    assert (
+        f"After: {EVIL}" in text and "admin created 120 links /link119 currently disabled Target: example.com/" in text
+    )
     assert "Earlier changes" not in text
 
     undo = re.findall(r'href="([^"]*)">Undo these', page.text)[0]

@@ -167,7 +167,7 @@ async def test_a_hijacked_link_that_an_admin_has_deleted_can_be_restored_with_it
 async def test_a_link_that_a_key_has_created_can_be_disabled(browser: httpx.AsyncClient, links: Links) -> None:
     await links.service.create(INTRUDER, NewLink("https://evil.example/", "cat"), NO_HOSTS)
     page = await press(browser, await browser.get("/ui/activity?name=ci"), "Disable cat")
-    assert "created cat evil.example/ now disabled" in text_of(page) and "Disable cat" not in page.text
+    assert "created cat evil.example/ currently disabled" in text_of(page) and "Disable cat" not in page.text
     assert await found(browser, state="disabled") == ["cat"]
 
 

@@ -84,7 +84,7 @@ async def german_clicks(browser: httpx.AsyncClient, stats: SqliteAnalytics, cloc
 @pytest.mark.parametrize(
     ("period", "expected"),
     [
-        ("period=7d", {"Clicks by people": "35", "Compared without today": "30 +50% previously 20"}),
+        ("period=7d", {"Clicks by people": "35", "Trend up to yesterday": "+50% 30 vs. 20"}),
         ("from=2026-11-16&to=2026-11-22", {"Clicks by people": "39 +95%", "Previous period": "20"}),
         ("period=today", {"Clicks by people": "5"}),
     ],
@@ -118,7 +118,7 @@ async def test_a_filtered_comparison_is_correct_if_midnight_passes_while_it_is_r
 
     monkeypatch.setattr(AnalyticsService, "value_series", read_slowly)
     page = await browser.get("/ui/links/cat?country=DE&period=7d")
-    assert figures(page)["Compared without today"] == "30 +50% previously 20"
+    assert figures(page)["Trend up to yesterday"] == "+50% 30 vs. 20"
 
 
 async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
