@@ -84,7 +84,7 @@ async def german_clicks(browser: httpx.AsyncClient, stats: SqliteAnalytics, cloc
 @pytest.mark.parametrize(
     ("period", "expected"),
     [
-        ("period=7d", {"Clicks by people": "35", "Trend up to yesterday": "+50% 30 vs. 20"}),
+        ("period=7d", {"Clicks by people": "35", "Trend up to yesterday": "+50%"}),
         ("from=2026-11-16&to=2026-11-22", {"Clicks by people": "39 +95%", "Previous period": "20"}),
         ("period=today", {"Clicks by people": "5"}),
     ],
@@ -101,6 +101,7 @@ async def test_a_filtered_page_compares_only_whole_days(
 async def test_a_filtered_page_and_its_download_name_the_compared_days(browser: httpx.AsyncClient) -> None:
     text = text_of(await browser.get("/ui/links/cat?country=DE&period=7d"))
     assert "Previous period: Nov 10 – 15, 2026" in text and "the comparison leaves out today" in text
+    assert "Clicks up to yesterday: 30. In the previous period: 20." in text
     rows = (await browser.get("/ui/links/cat?country=DE&period=7d&csv=clicks")).text.splitlines()
     assert rows[-2:] == ["2026-11-22,30,0,2026-11-15", "2026-11-23,5,,"]
 
@@ -118,7 +119,7 @@ async def test_a_filtered_comparison_is_correct_if_midnight_passes_while_it_is_r
 
     monkeypatch.setattr(AnalyticsService, "value_series", read_slowly)
     page = await browser.get("/ui/links/cat?country=DE&period=7d")
-    assert figures(page)["Trend up to yesterday"] == "+50% 30 vs. 20"
+    assert figures(page)["Trend up to yesterday"] == "+50%"
 
 
 async def test_the_previous_period_is_shown(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
