@@ -81,7 +81,7 @@ def text_of(page: httpx.Response) -> str:
 
 def figures(page: httpx.Response) -> dict[str, str]:
     """The numbers above the graph, by their names."""
-    found = re.findall(r"<dt>(.*?)</dt><dd>(.*?)</dd>", page.text)
+    found = re.findall(r"<dt>(.*?)</dt><dd[^>]*>(.*?)</dd>", page.text)
     return {re.sub(r"<[^>]*>", "", name).strip(): re.sub(r"<[^>]*>", "", number) for name, number in found}
 
 
@@ -108,9 +108,8 @@ async def press(browser: httpx.AsyncClient, page: httpx.Response, label: str) ->
 
 
 async def press_undo(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
-    """Press "Undo" in the message above the list, or at the end of an import."""
-    forms = re.findall('(?s)<form [^>]*action="([^"]+)"(.*?)</form>', page.text)
-    [(action, content)] = [form for form in forms if re.search("<button [^>]*>Undo<", form[1])]
+    """Press "Undo" in the message above the list."""
+    [(action, content)] = re.findall('(?s)<form id="undo"[^>]* action="([^"]+)"(.*?)</form>', page.text)
     fields: dict[str, list[str]] = {}
     for name, value in re.findall(r'name="(\w+)" value="([^"]*)"', content):
         fields.setdefault(name, []).append(value)

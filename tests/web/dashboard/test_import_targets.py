@@ -55,11 +55,13 @@ async def test_an_edited_export_changes_the_targets_on_request(browser: httpx.As
     assert "There were no new targets to save." in text_of(await change_targets(browser, page))
 
 
-async def test_changed_targets_can_be_undone(browser: httpx.AsyncClient, links: Links) -> None:
+@pytest.mark.parametrize("other_rows", ["", f"{NEW},cat"])
+async def test_changed_targets_can_be_undone(browser: httpx.AsyncClient, links: Links, other_rows: str) -> None:
     for code in ("ant", "bee"):
         await shorten(browser, f"{OLD}/{code}", code=code)
-    page = await change_targets(browser, await check(browser, f"url,code\n{NEW},ant\n{NEW},bee"))
-    assert "Undid the change to /ant, /bee." in text_of(await press_undo(browser, page))
+    page = await change_targets(browser, await check(browser, f"url,code\n{NEW},ant\n{NEW},bee\n{other_rows}"))
+    changed = await browser.get(follow(page, "Review or undo the change"))
+    assert "Undid the change to /ant, /bee." in text_of(await press_undo(browser, changed))
     assert await saved_targets(links) == {"ant": f"{OLD}/ant", "bee": f"{OLD}/bee"}
 
 
@@ -67,8 +69,14 @@ async def test_more_than_one_page_of_changed_targets_is_undone_in_the_activity(b
     codes = [f"ant{number}" for number in range(LINKS_ON_A_PAGE + 1)]
     await create(browser, TableForm((await check(browser, table_of(OLD, codes))).text).fields)
     page = await change_targets(browser, await check(browser, table_of(NEW, codes)))
-    assert 'name="undo"' not in page.text
-    assert "Undo several actions" in (await browser.get(follow(page, "Review or undo the change"))).text
+    assert "Undo several actions" in (await browser.get(follow(page, "Review or undo recent changes"))).text
+
+
+async def test_no_undo_is_offered_after_moving_links_off_a_blocked_domain(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://evil.example/", code="ant")
+    await browser.post("/ui/blocked-domains", data={"domain": "evil.example"}, follow_redirects=True)
+    page = await change_targets(browser, await check(browser, table_of(NEW, ["ant"])))
+    assert "1 target was changed." in page.text and "Review or undo the change" not in page.text
 
 
 async def test_titles_and_new_links_are_offered_after_the_targets(browser: httpx.AsyncClient, links: Links) -> None:

@@ -9,9 +9,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import Gone, InvalidBody, InvalidRequest, KeyReused, TooManyRequests, Unavailable
+from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
+from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.imports.columns import COLUMNS
 from urlshortener.web.dashboard.imports.importer import Findings, Importer, errors_to_correct
@@ -19,6 +21,8 @@ from urlshortener.web.dashboard.imports.preview import show_preview
 from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import ADVICE, MAX_ADDED_TAGS_LENGTH, PART_ROWS, LinkTable
+from urlshortener.web.dashboard.links.list_undo import find_undo
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, ListView
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.problems import BodyTooLarge
 from urlshortener.web.public_url import PublicUrl
@@ -132,7 +136,18 @@ async def _update_links(
     result = await updates.save(found.values(), _words(texts[button]))
     errors = await importer.check(table)  # a row whose target was saved has no conflict any more
     findings = await importer.inspect(table, state, errors)
-    return await show_preview(table, state, findings, updated=(button, result), wants_targets=button == "targets")
+    if button == "titles":
+        return await show_preview(table, state, findings, updated=(button, result))
+    undo_url = await _undo_url(importer, result.saved)
+    return await show_preview(table, state, findings, updated=(button, result), undo_url=undo_url, wants_targets=True)
+
+
+async def _undo_url(importer: Importer, changed: Sequence[Link]) -> str:
+    """Return the URL of the list with an "Undo" button for these new targets, or "" if the list cannot undo them."""
+    if not 0 < len(changed) <= LINKS_ON_A_PAGE:
+        return ""
+    undo = await find_undo(importer.links, importer.principal, "set_target", changed, importer.own_hosts)
+    return ListView(sort="changed").url_of(HOME, done=undo.action, undo=undo.items) if undo and undo.versions else ""
 
 
 async def _submit_part(

@@ -14,8 +14,6 @@ from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import MAX_ADDED_TAGS_LENGTH, PART_ROWS, LinkTable
 from urlshortener.web.dashboard.imports.updates import MAX_UPDATES, Update, UpdateResult
-from urlshortener.web.dashboard.links.list_undo import Undo
-from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE
 from urlshortener.web.dashboard.render import render
 
 _SHOWN_ROWS = 100
@@ -28,14 +26,16 @@ async def show_preview(
     *,
     problem: str = "",
     updated: tuple[str, UpdateResult] | None = None,
+    undo_url: str = "",
     nothing_created: bool = False,
     wants_targets: bool = False,
 ) -> Response:
     """Show the first part of a table.
 
     `problem` says why the table could not be checked. `updated` has the name of the button that has just updated links,
-    and the result. `nothing_created` means that the user has tried to create the links, but none were created. With
-    `wants_targets`, the new targets are previewed even if the table also has other rows.
+    and the result. `undo_url` opens a page that can undo this update. `nothing_created` means that the user has tried
+    to create the links, but none were created. With `wants_targets`, the new targets are previewed even if the table
+    also has other rows.
     """
     count = await asyncio.to_thread(sum, map(any, table.rows))
     new_count = count - len(findings.existing)
@@ -63,20 +63,13 @@ async def show_preview(
         created_url=result_url(state),
         problem=problem,
         updated=updated,
-        undo=updated and _undo_of(*updated),
+        undo_url=undo_url,
         nothing_created=nothing_created,
         labels=COLUMNS,
         shown=_SHOWN_ROWS,
         max_updates=MAX_UPDATES,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
     )
-
-
-def _undo_of(button: str, result: UpdateResult) -> Undo | None:
-    """Return how the list can undo a change of targets, or None if it cannot."""
-    if button != "targets" or not 0 < len(result.saved) <= LINKS_ON_A_PAGE:
-        return None
-    return Undo("set_target", {link.code: link.version for link in result.saved})
 
 
 def _only_changes_targets(new_count: int, findings: Findings) -> bool:

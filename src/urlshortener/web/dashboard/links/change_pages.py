@@ -254,9 +254,9 @@ class ChangePages:
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
         changed = await self._links.change_many(principal, codes, change, own_hosts)
-        return await self._offer_undo(principal, view, form, changed, own_hosts, codes=codes)
+        return await self._return_to_list(principal, view, form, changed, own_hosts, codes=codes)
 
-    async def _offer_undo(
+    async def _return_to_list(
         self,
         principal: Principal,
         view: ListView,
@@ -266,7 +266,7 @@ class ChangePages:
         *,
         codes: Sequence[str],
     ) -> Response:
-        """Return to the list after a change of at most one page of links."""
+        """Redirect after a change of at most one page of links. The list offers "Undo" if that is possible."""
         if form["action"] == "delete":  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
         undo = await find_undo(self._links, principal, form["action"], changed.links, own_hosts)
@@ -315,7 +315,7 @@ class ChangePages:
             return await self._finish_tag(principal, view, form, count)
         if changed.next is None and 0 < count == changed.count <= LINKS_ON_A_PAGE:
             codes = [link.code for link in changed.links]
-            return await self._offer_undo(principal, view, form, changed, own_hosts, codes=codes)
+            return await self._return_to_list(principal, view, form, changed, own_hosts, codes=codes)
         if changed.next is None:
             return _finished(view, form, count)
         total = max(parse_count(form["total"]), count)
@@ -323,7 +323,7 @@ class ChangePages:
         return await show_progress(_title(view, form, total), view.url_of("/ui/change"), fields, count, total)
 
     async def _finish_tag(self, principal: Principal, view: ListView, form: Mapping[str, str], count: int) -> Response:
-        """Rename or delete a tag that has been removed from all its links, and redirect."""
+        """Redirect after the last step. If any links have lost the tag, rename or delete the tag itself first."""
         if count and form["action"] == "rename_tag":
             await self._links.tags.finish_rename(principal, view.tag, form["tag"])
         elif count:
