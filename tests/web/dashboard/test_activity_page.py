@@ -218,6 +218,15 @@ async def test_the_history_of_a_link_leads_to_the_activity_which_does_not_blame_
     assert "admin created cat Now leads to evil.example/" in text_of(await browser.get("/ui/activity"))
 
 
+async def test_admins_see_who_changed_a_link_to_lead_to_a_domain(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/", code="cat")
+    for path in ("first", "second"):
+        await links.service.update(INTRUDER, "cat", Change(f"https://evil.example/{path}"), NO_HOSTS)
+    await browser.post("/ui/links/cat", data={"action": "disable"})
+    text = text_of(await browser.get("/ui?domain=evil.example"))
+    assert "created by: admin (1) Their targets were changed by: key ci (1) " in text
+
+
 async def test_admins_see_who_created_the_links_to_a_domain(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://evil.example/")
     for code in ("cat", "dog"):

@@ -241,10 +241,10 @@ async def test_admins_can_undo_a_change_of_more_than_one_page_in_the_activity(
     clock.advance(minutes=1)
     page = await change_all(browser, action="disable")
     assert 'id="undo"' not in page.text
-    activity = text_of(await browser.get(follow(page, "Review or undo the change")))
+    activity = text_of(await browser.get(follow(page, "Review or undo recent changes")))
     assert f"disabled {LINKS_ON_A_PAGE + 1} links" in activity and "Undo only these changes" in activity
     await sign_in(browser, people, Role.EDITOR)
-    assert "Review or undo" not in (await change_all(browser, action="enable")).text
+    assert "an admin can undo it" in (await change_all(browser, action="enable")).text
 
 
 async def test_there_is_no_undo_if_all_links_would_redirect_to_a_blocked_domain(browser: httpx.AsyncClient) -> None:

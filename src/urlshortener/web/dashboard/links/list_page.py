@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
+from typing import NamedTuple
 from urllib.parse import parse_qsl, urlencode
 
 from starlette.requests import Request
@@ -13,8 +14,10 @@ from starlette.responses import Response
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
 from urlshortener.link_key import domain_of, fold_case, is_link_key
+from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.reversal import SEARCHED_CHANGES, URL_FIELDS
 from urlshortener.links.selection import ALL, DELETED, LinkFilter, LinkPage
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import MAX_TAG_LENGTH
@@ -70,6 +73,13 @@ from urlshortener.web.translation import local_end
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _MAX_NAMED_LINKS = 3  # in a message
 _NEW_LINK_AGE = timedelta(minutes=2)  # a younger link has probably not been shared yet
+
+
+class _Authors(NamedTuple):
+    """The names of people and keys, each with its number of links on a page. Most links first."""
+
+    creators: Sequence[tuple[str, int]] = ()
+    editors: Sequence[tuple[str, int]] = ()  # who changed a target
 
 
 class ListPages:
@@ -251,11 +261,11 @@ class ListPages:
         view = ListView.read(request.query_params, origin, reader_zone(request))
         after = parse_cursor(view.after, view.effective_sort) if view.after else None
         page = await self._links.list(principal, LINKS_ON_A_PAGE, after, view.selection, view.effective_sort)
-        total, counts, deleted_code, creators = await asyncio.gather(
+        total, counts, deleted_code, authors = await asyncio.gather(
             self._count(principal, view, page),
             read_counts(self._analytics, [link.code for link in page.links], view.days),
             self._find_deleted_code(principal, view),
-            self._find_creators(principal, view, page),
+            self._find_authors(principal, view, page),
         )
         deleted = await self._find_just_deleted(request, principal)
         undo = Undo.from_url(request)
@@ -286,7 +296,7 @@ class ListPages:
             links=page.links,
             new_tag_name=view.tag and not page.links and await self._links.tags.find_new_name(principal, view.tag),
             deleted_code=deleted_code,
-            creators=creators,
+            authors=authors,
             is_domain_blocked=view.domain and self._links.find_blocked_domain(view.domain),
             to_blocked_domains={link.code for link in page.links if self._links.blocked_domains_of(link)},
             suggested_tags=common_tags(page.links),
@@ -307,12 +317,14 @@ class ListPages:
             response.headers["HX-Replace-Url"] = view.url()
         return response
 
-    async def _find_creators(self, principal: Principal, view: ListView, page: LinkPage) -> Sequence[tuple[str, int]]:
-        """Count the listed links by creator if they are filtered by domain. Admins need this after an abuse report."""
+    async def _find_authors(self, principal: Principal, view: ListView, page: LinkPage) -> _Authors:
+        """Find the authors of links that are filtered by domain. Admins need them after an abuse report."""
         if not (view.domain and principal.has(Role.ADMIN)):
-            return []
-        histories = await self._links.histories(principal, [link.code for link in page.links], 1)
-        return Counter(history.created_by for history in histories.values() if history.created_by).most_common()
+            return _Authors()
+        histories = await self._links.histories(principal, [link.code for link in page.links], SEARCHED_CHANGES)
+        creators = Counter(history.created_by for history in histories.values() if history.created_by)
+        editors = Counter(name for history in histories.values() for name in _editors_of_urls(history))
+        return _Authors(creators.most_common(), editors.most_common())
 
     async def _message(
         self, request: Request, principal: Principal, deleted: Sequence[str], undo: Undo, page: LinkPage
@@ -363,6 +375,11 @@ class ListPages:
         except NotFound:
             return codes
         return []
+
+
+def _editors_of_urls(history: LinkHistory) -> Sequence[str]:
+    """Return everybody who has changed the target of a link, or its target after expiry."""
+    return sorted({each.changed_by for each in history.changes if each.changed_by and URL_FIELDS & each.fields.keys()})
 
 
 def _restored_code(request: Request) -> str | None:
