@@ -296,7 +296,8 @@ async def test_qr_codes_of_selected_or_matching_links_are_printed_and_downloaded
     page = (await browser.get(matching)).text
     [zip_url] = re.findall('href="([^"]*zip=1)"', page)
     with zipfile.ZipFile(io.BytesIO((await browser.get(unescape(zip_url))).content)) as file:
-        assert sorted(file.namelist()) == [f"cat{number}.png" for number in range(5)]
+        assert sorted(file.namelist()) == [name.format(n) for name in ("cat{}.png", "svg/cat{}.svg") for n in range(5)]
+        assert file.read("svg/cat3.svg") == (await browser.get("/ui/qr/cat3.svg?size=1024")).content
         assert read_png(file.read("cat3.png")).text == "http://s.example/cat3?qr"
 
 

@@ -1,4 +1,4 @@
-"""The QR codes of many links, as a page to print or as a ZIP file with an image for each link."""
+"""The QR codes of many links, as a page to print or as a ZIP file with a PNG and an SVG image of each."""
 
 import asyncio
 import io
@@ -16,7 +16,7 @@ from urlshortener.errors import InvalidParameter
 from urlshortener.links.link import Link
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.render import page_start, reader_zone, render
-from urlshortener.web.qr_code import QrCodeStyle, inline_qr_code, qr_code
+from urlshortener.web.qr_code import FileType, QrCodeStyle, inline_qr_code, qr_code
 
 MAX_QR_CODES = 1_000
 QR_CODES_ON_A_PAGE = 20  # each takes about a millisecond to compute
@@ -24,6 +24,7 @@ _MAX_LOADED_AUTOMATICALLY = 40  # these count towards the size limit of a page
 _MAX_TOTAL_URL_LENGTH = 1_300  # of the QR codes that are loaded automatically; longer URLs have larger QR codes
 _STYLE = QrCodeStyle(size=1024)
 _STYLES = TypeAdapter(QrCodeStyle)
+_PATHS_IN_ZIP_FILE: dict[FileType, str] = {"png": "{}.png", "svg": "svg/{}.svg"}
 _NOT_IN_FILE_NAMES = re.compile(r"[^\w .-]+")
 
 
@@ -108,7 +109,8 @@ async def _zip_file(links: Sequence[Link], origin: str) -> bytes:
     content = io.BytesIO()
     with zipfile.ZipFile(content, "w") as file:
         for link in links:
-            image = await asyncio.to_thread(qr_code, origin, link.code, "png", _STYLE)
             name = _NOT_IN_FILE_NAMES.sub(" ", f"{(link.title or '')[:80]} {link.code}").strip()
-            file.writestr(f"{name}.png", image.body)
+            for file_type, path in _PATHS_IN_ZIP_FILE.items():
+                image = await asyncio.to_thread(qr_code, origin, link.code, file_type, _STYLE)
+                file.writestr(path.format(name), image.body)
     return content.getvalue()
