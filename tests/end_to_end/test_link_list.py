@@ -331,6 +331,8 @@ def test_the_row_keeps_the_focus_after_an_action_at_the_top_of_the_page(chromium
         assert page.evaluate("scrollY") == 0
         page.get_by_role("button", name="Disable").click()
         expect(page.get_by_role("listitem").filter(has_text=code)).to_be_focused()
+        page.keyboard.press("Enter")
+        page.wait_for_url(f"**/ui/links/{code}*")
 
 
 def test_closing_the_last_section_of_the_form_keeps_the_focus_on_a_phone(chromium: Browser, system: System) -> None:

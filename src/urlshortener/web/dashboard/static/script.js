@@ -928,9 +928,9 @@ function goToLink(step) {
   return Boolean(next);
 }
 
-// After a click on a link's checkbox, the checkbox has the focus.
+// After a click on a link's checkbox, the checkbox has the focus. After an action, its row has it.
 function openLink() {
-  const link = document.querySelector(".links input:focus ~ .name > a:first-child");
+  const link = document.querySelector(".links input:focus ~ .name > a:first-child, #links li:focus .name > a:first-child");
   link?.click();
   return Boolean(link);
 }
