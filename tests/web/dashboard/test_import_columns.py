@@ -111,7 +111,7 @@ async def test_an_ambiguous_name_is_a_campaign_column_only_if_there_is_another_o
     assert (link["url"], link["tags"]) == (f"https://example.com/{query}", tags)
 
 
-@pytest.mark.parametrize("names", ["Start,End", "Start date,end_date", "First day,Valid until"])
+@pytest.mark.parametrize("names", ["Start,End", "Start date,end_date", "First day,Valid until", "Start,Runs until"])
 async def test_dates_can_have_the_labels_of_the_page(browser: httpx.AsyncClient, names: str) -> None:
     page = await check(browser, f"url,{names}\nhttps://example.com/,2030-01-01,2030-02-01")
     assert {("starts_at", "2030-01-01"), ("expires_at", "2030-02-01")} <= set(TableForm(page.text).fields)

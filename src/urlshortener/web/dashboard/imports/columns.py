@@ -45,7 +45,8 @@ _OTHER_LABELS = {
 }
 _DATE_NAMES = {
     **dict.fromkeys(("start", "startdate", "firstday", "validfrom"), "starts_at"),
-    **dict.fromkeys(("end", "enddate", "lastday", "expirydate", "validuntil"), "expires_at"),
+    **dict.fromkeys(("end", "enddate", "endson", "lastday", "expirydate"), "expires_at"),
+    **dict.fromkeys(("until", "activeuntil", "runsuntil", "validuntil"), "expires_at"),
 }
 _LIKELY_CODE = re.compile("[a-z0-9_-]*")  # a column "Name" with other cells may contain names of people
 # A host alone is not enough, because `flyer.pdf` and `anna.meier` look the same.
