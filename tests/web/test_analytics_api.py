@@ -222,6 +222,16 @@ async def test_an_invalid_breakdown_parameter_gets_a_422(analytics: httpx.AsyncC
     assert (await analytics.get(f"/api/v1/analytics/cat/breakdown?{query}")).status_code == 422
 
 
+@pytest.mark.parametrize(
+    ("zone", "status"), [("Z", 200), ("%2B00:00", 200), ("-08:00", 422), (".000%2B0900", 422), ("%2B00:30", 422)]
+)
+async def test_the_offset_of_a_day_is_not_ignored(analytics: httpx.AsyncClient, zone: str, status: int) -> None:
+    for name in ("start", "end"):
+        response = await analytics.get(f"/api/v1/analytics/summary?{name}=2026-11-22T00:00:00{zone}")
+        assert response.status_code == status
+        assert status == 200 or response.json()["detail"] == f"{name} must be a date, such as 2030-01-31."
+
+
 async def test_counts_of_a_period_include_those_of_the_previous_period(
     analytics: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
 ) -> None:

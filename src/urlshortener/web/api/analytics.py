@@ -9,6 +9,7 @@ from typing import Annotated, Any, get_args, get_type_hints
 
 import msgspec
 from fastapi import APIRouter, Depends, Query
+from pydantic import BeforeValidator
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -38,6 +39,7 @@ from urlshortener.web.api.route import ApiRoute
 
 PATH = "/api/v1/analytics"
 
+_OFFSET = re.compile(r":[0-9.]+[-+ ](?!00:?00$)")  # an unescaped + is decoded as a space
 _USE_CODES = f"List the links with GET /api/v1/urls?tag=…, and then get their counts with GET {PATH}?code=…"
 
 
@@ -72,18 +74,31 @@ class AnalyticsRoute(ApiRoute):
         return handle_analytics_request
 
 
+def _reject_offset(text: str) -> str:
+    """Replace a time that has a UTC offset with an invalid date, because pydantic would ignore the offset.
+
+    Midnight in UTC is accepted, because many clients format dates like that.
+    """
+    return "" if _OFFSET.search(text) else text
+
+
+_Day = Annotated[date, BeforeValidator(_reject_offset)]
 _Tag = Annotated[
     str | None,
-    Query(description=f"Only the links that have this tag now. The tag must have at most {MAX_LINKS:,} links."),
+    Query(
+        description=f"Only links that have this tag now and are not deleted. At most {MAX_LINKS:,} links may have it."
+    ),
 ]
 _Codes = Annotated[list[str] | None, Query(max_length=100, description="Only these links, in this order.")]
-_FirstDay = Annotated[date | None, Query(description="First day. Default: 30 days before the end.")]
-_EndDay = Annotated[date | None, Query(description="The day after the last day. Default: tomorrow.")]
+_FirstDay = Annotated[
+    _Day | None, Query(description="First day, in the service's time zone. Default: 30 days before the end.")
+]
+_EndDay = Annotated[_Day | None, Query(description="The day after the last day. Default: tomorrow.")]
 _FirstDayOrAllTime = Annotated[
-    date | None,
+    _Day | None,
     Query(description="First day. Default: 30 days before the end. Without start and end, all clicks are counted."),
 ]
-_By = Annotated[Dimension, Query(description="What to break the clicks down by.")]
+_By = Annotated[Dimension, Query(description="What to break the clicks down by. `source` is the referrer.")]
 
 
 def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> APIRouter:
@@ -120,7 +135,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         listed. Codes without a link are ignored. Without code, links that were never followed are omitted.
         `GET /api/v1/urls?state=unclicked` lists the links without clicks by people.
 
-        With tag, all links with this tag are listed, in the order of their clicks by people.
+        With tag, links without clicks are listed too, and the order is that of the clicks by people.
         """
         space = request.state.principal.space
         period = _period(analytics.calendar, start, end, tag) if start or end else None
