@@ -35,6 +35,12 @@ _NAMES = {
     Role.EDITOR: Message("editor"),
     Role.ADMIN: Message("admin"),
 }
+_SUFFICIENT_ROLES = {
+    Role.CREATOR: Message("creator, editor or admin"),
+    Role.VIEWER: Message("viewer, editor or admin"),
+    Role.EDITOR: Message("editor or admin"),
+    Role.ADMIN: Message("admin"),
+}
 _SPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
 
 
@@ -60,8 +66,8 @@ class Principal:
         if not self.has(role):
             raise Forbidden(
                 Message(
-                    "This requires at least the role %(role)s, but %(name)s has the role %(actual)s.",
-                    role=_NAMES[role],
+                    "This requires the role %(role)s, but %(name)s has the role %(actual)s.",
+                    role=_SUFFICIENT_ROLES[role],
                     name=self.name,
                     actual=_NAMES[self.role],
                 )

@@ -67,6 +67,10 @@ async def test_the_documentation_page_lists_allowed_values(shortener: httpx.Asyn
         assert f"One of <code>{first}</code>, <code>{second}</code>" in html
 
 
+async def test_the_documentation_page_has_the_range_and_the_default_of_a_number(shortener: httpx.AsyncClient) -> None:
+    assert "From 1 to 100. Default: 20." in (await shortener.get("/docs")).text
+
+
 async def test_the_example_of_a_csv_body_creates_a_link(shortener: httpx.AsyncClient) -> None:
     [example] = re.findall("text/csv</code>:</p><pre>(.*?)</pre>", (await shortener.get("/docs")).text, re.DOTALL)
     response = await shortener.post("/api/v1/urls/bulk", content=example, headers={"Content-Type": "text/csv"})

@@ -42,8 +42,16 @@ def _parameter(parameter: Mapping[str, Any]) -> dict[str, Any]:
         "name": parameter["name"],
         "place": parameter["in"],
         "required": parameter.get("required", False),
-        "words": _with_values(parameter.get("description", ""), parameter["schema"]),
+        "words": _with_values(parameter.get("description", ""), parameter["schema"]) + _limits(parameter["schema"]),
     }
+
+
+def _limits(schema: Mapping[str, Any]) -> str:
+    """Describe the range and the default of a number. Return an empty string if it has no range."""
+    if not {"minimum", "maximum"} <= schema.keys():
+        return ""
+    default = f" Default: {schema['default']:,}." if "default" in schema else ""
+    return f" From {schema['minimum']:,} to {schema['maximum']:,}.{default}"
 
 
 def _with_values(text: str, schema: Mapping[str, Any]) -> str:

@@ -39,7 +39,10 @@ IdempotencyKey = Annotated[
     str | None,
     Header(
         alias="Idempotency-Key",
-        description="1 to 128 printable ASCII characters. For 30 days, the same key and body return the same link.",
+        description=(
+            "1 to 128 printable ASCII characters. For 30 days, the same key and body return the same link. "
+            "API keys with the role `creator` share one set of these keys, and all other API keys share another."
+        ),
         json_schema_extra={"pattern": r"^[\x20-\x7e]{1,128}$"},
     ),
 ]

@@ -63,7 +63,7 @@ def _describe_roles(method: str, operation: dict[str, Any]) -> None:
         roles = "`creator`, `editor` or `admin`"
     else:
         roles = "`editor` or `admin`"
-    operation["responses"]["403"]["description"] = f"The API key must have the role {roles}."
+    operation["responses"]["403"]["description"] = f"The API key must have the role {roles} (error `FORBIDDEN`)."
 
 
 def _remove_validation_error(responses: dict[str, Any]) -> None:

@@ -38,18 +38,22 @@ class Problem:
 PROBLEM_SCHEMA = TypeAdapter(Problem).json_schema()
 _CONTENT = {PROBLEM_TYPE: {"schema": {"$ref": "#/components/schemas/Problem"}}}
 _DESCRIPTIONS = {
-    400: "The body is not JSON, or the Host header is not a host name.",
-    401: "The API key is missing or wrong.",
-    403: "The role of the API key does not allow this.",
-    404: "There is no such link.",
-    409: "The code is taken.",
-    410: "The link has expired, or was disabled or deleted.",
-    413: "The body is too large.",
-    415: "The Content-Type is not supported.",
-    422: "A field or parameter is unknown or invalid.",
-    429: "There were too many requests. Try again later.",
-    500: "An unexpected error, which was logged.",
-    503: "Temporarily unavailable. Try again.",
+    400: "The body is not JSON (`INVALID_BODY`), or the Host header is not a host name (`INVALID_HOST`).",
+    401: "The API key is missing or wrong (`UNAUTHORIZED`).",
+    403: "The role of the API key does not allow this (`FORBIDDEN`).",
+    404: "There is no such link (`NOT_FOUND`).",
+    409: "The code is in use, or belongs to a deleted link (`CODE_TAKEN`).",
+    410: "The link has expired, or was disabled or deleted (`GONE`).",
+    413: "The body is too large (`BODY_TOO_LARGE`).",
+    415: "The Content-Type is not supported (`UNSUPPORTED_MEDIA_TYPE`).",
+    422: (
+        "A field or parameter is unknown or invalid (`INVALID_BODY`, `INVALID_PARAMETER`). For links, also: the URL is "
+        "invalid or blocked (`INVALID_URL`), the code is invalid (`INVALID_CODE`), or the idempotency key was used "
+        "with another body (`KEY_REUSED`)."
+    ),
+    429: "There were too many requests (`TOO_MANY_REQUESTS`). Try again later.",
+    500: "An unexpected error, which was logged (`INTERNAL`).",
+    503: "Temporarily unavailable. Try again. With `OUTCOME_UNKNOWN`, the change may have been made.",
 }
 
 
