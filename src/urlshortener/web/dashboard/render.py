@@ -72,12 +72,13 @@ _TYPES = {
     "password.js": "text/javascript",
     "tags.js": "text/javascript",
     "style.css": "text/css",
+    "import.css": "text/css",
     "icon.svg": "image/svg+xml",
     "values.svg": "image/svg+xml",
 }
 _OMITTED = {
-    "style.css": rb'/\*.*?\*/\s*|(?<=[{};:,>\n])\s+(?!["\s])|;?\s+(?=})| (?=[{>])',  # comments and needless spaces
-    "values.svg": rb"<!--.*?-->|\n",
+    "text/css": rb'/\*.*?\*/\s*|(?<=[{};:,>\n])\s+(?!["\s])|;?\s+(?=})| (?=[{>])',  # comments and needless spaces
+    "image/svg+xml": rb"<!--.*?-->|\n",
 }
 
 
@@ -89,7 +90,7 @@ def _read_static_file(name: str) -> bytes:
         return b'"use strict";' + (folder / "htmx.min.js").read_bytes() + bytes(jsmin(content))
     if name.endswith(".js"):
         return bytes(jsmin(content))
-    return re.sub(_OMITTED[name], b"", content) if name in _OMITTED else content
+    return re.sub(_OMITTED[_TYPES[name]], b"", content)
 
 
 _FILES = {name: _read_static_file(name) for name in _TYPES}
