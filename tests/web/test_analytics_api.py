@@ -223,7 +223,7 @@ async def test_an_invalid_breakdown_parameter_gets_a_422(analytics: httpx.AsyncC
 
 
 @pytest.mark.parametrize(
-    ("zone", "status"), [("Z", 200), ("%2B00:00", 200), ("-08:00", 422), (".000%2B0900", 422), ("%2B00:30", 422)]
+    ("zone", "status"), [("Z", 200), ("%2B00:00", 200), ("-08:00", 422), (".000%2B0900", 422), (",0\u221200:30", 422)]
 )
 async def test_the_offset_of_a_day_is_not_ignored(analytics: httpx.AsyncClient, zone: str, status: int) -> None:
     for name in ("start", "end"):

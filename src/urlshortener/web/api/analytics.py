@@ -39,7 +39,7 @@ from urlshortener.web.api.route import ApiRoute
 
 PATH = "/api/v1/analytics"
 
-_OFFSET = re.compile(r":[0-9.]+[-+ ](?!00:?00$)")  # an unescaped + is decoded as a space
+_OFFSET = re.compile(r":[0-9.,]+[-+ \u2212](?!00:?00$)")  # an unescaped + is decoded as a space
 _USE_CODES = f"List the links with GET /api/v1/urls?tag=…, and then get their counts with GET {PATH}?code=…"
 
 
@@ -85,9 +85,7 @@ def _reject_offset(text: str) -> str:
 _Day = Annotated[date, BeforeValidator(_reject_offset)]
 _Tag = Annotated[
     str | None,
-    Query(
-        description=f"Only links that have this tag now and are not deleted. At most {MAX_LINKS:,} links may have it."
-    ),
+    Query(description=f"Only links with this tag, except deleted ones. There must be at most {MAX_LINKS:,}."),
 ]
 _Codes = Annotated[list[str] | None, Query(max_length=100, description="Only these links, in this order.")]
 _FirstDay = Annotated[

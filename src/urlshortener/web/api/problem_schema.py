@@ -41,7 +41,7 @@ _DESCRIPTIONS = {
     400: "The body is not JSON (`INVALID_BODY`), or the Host header is not a host name (`INVALID_HOST`).",
     401: "The API key is missing or wrong (`UNAUTHORIZED`).",
     403: "The role of the API key does not allow this (`FORBIDDEN`).",
-    404: "There is no such link (`NOT_FOUND`).",
+    404: "The link, tag, key or person does not exist (`NOT_FOUND`).",
     409: "The code is in use, or belongs to a deleted link (`CODE_TAKEN`).",
     410: "The link has expired, or was disabled or deleted (`GONE`).",
     413: "The body is too large (`BODY_TOO_LARGE`).",

@@ -79,7 +79,7 @@ class _Authors(NamedTuple):
     """The names of people and keys, each with its number of links on a page. Most links first."""
 
     creators: Sequence[tuple[str, int]] = ()
-    editors: Sequence[tuple[str, int]] = ()  # who changed a target
+    changers: Sequence[tuple[str, int]] = ()  # who changed a target
 
 
 class ListPages:
@@ -323,8 +323,8 @@ class ListPages:
             return _Authors()
         histories = await self._links.histories(principal, [link.code for link in page.links], SEARCHED_CHANGES)
         creators = Counter(history.created_by for history in histories.values() if history.created_by)
-        editors = Counter(name for history in histories.values() for name in _editors_of_urls(history))
-        return _Authors(creators.most_common(), editors.most_common())
+        changers = Counter(name for history in histories.values() for name in _who_changed_urls(history))
+        return _Authors(creators.most_common(), changers.most_common())
 
     async def _message(
         self, request: Request, principal: Principal, deleted: Sequence[str], undo: Undo, page: LinkPage
@@ -377,8 +377,8 @@ class ListPages:
         return []
 
 
-def _editors_of_urls(history: LinkHistory) -> Sequence[str]:
-    """Return everybody who has changed the target of a link, or its target after expiry."""
+def _who_changed_urls(history: LinkHistory) -> Sequence[str]:
+    """Return the authors of those changes in `history` that set the target, or the target after expiry."""
     return sorted({each.changed_by for each in history.changes if each.changed_by and URL_FIELDS & each.fields.keys()})
 
 
