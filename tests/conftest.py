@@ -40,6 +40,12 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Collect garbage before each slow test. Several of them leave enough for a pause that exceeds a time limit."""
+    if item.get_closest_marker("slow"):
+        gc.collect()
+
+
 @pytest.fixture(scope="module", autouse=True)
 def _freeze_remaining_objects() -> Iterator[None]:
     """After each file, exempt the remaining objects from garbage collection. Libraries cache many of them."""
