@@ -8,7 +8,7 @@ import pytest
 
 _SOURCE = Path(__file__).parents[2] / "src"
 _PACKAGE = "urlshortener"
-_OPEN_TO_ALL = {"errors", "telemetry", "backoff", "clock", "link_key", "system_user", "messages"}
+_OPEN_TO_ALL = {"errors", "telemetry", "backoff", "clock", "link_key", "system_user", "messages", "garbage_collection"}
 
 # What each package may import, in addition to itself and _OPEN_TO_ALL.
 _MAY_IMPORT = {
@@ -16,6 +16,7 @@ _MAY_IMPORT = {
     "errors": {"messages"},
     "backoff": set[str](),
     "clock": set[str](),
+    "garbage_collection": set[str](),
     "system_user": set[str](),
     "principal": set[str](),
     "field_synonyms": set[str](),

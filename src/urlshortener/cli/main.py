@@ -15,9 +15,9 @@ import uvloop
 
 from urlshortener import __version__
 from urlshortener.errors import ConfigError, InvalidRequest, Unavailable
+from urlshortener.garbage_collection import collect_rarely
 from urlshortener.links.selection import STATES, UNCLICKED
 from urlshortener.principal import PERSON_ROLES, Role
-from urlshortener.server.garbage_collection import collect_rarely
 from urlshortener.settings import TABLE, Settings
 
 _INTERRUPTED_EXIT_CODE = 130  # as shells report a process that SIGINT has ended

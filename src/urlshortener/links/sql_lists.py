@@ -13,8 +13,9 @@ from typing import Any, NamedTuple
 
 from sqlalchemy import Executable, Select, literal, select
 
-from urlshortener.database.base import Database, Rows, fetch_all
+from urlshortener.database.base import Database, Rows
 from urlshortener.database.schema import links, unclicked_links
+from urlshortener.database.statement_cache import StatementCache
 from urlshortener.links.filter_sample import RARE, FilterSample, SampledLinks, texts_to_expand
 from urlshortener.links.link import Link
 from urlshortener.links.selection import (
@@ -56,6 +57,7 @@ class SqlLinkLists:
         self._database = database
         self._now = now
         self._sampled = SampledLinks(database)
+        self._statements = StatementCache()
 
     async def page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
@@ -215,7 +217,7 @@ class SqlLinkLists:
 
     async def _read(self, statement: Executable, *, is_fast: bool = False) -> Rows:
         read = self._database.read if is_fast else self._database.read_slowly
-        return await read(partial(fetch_all, statement=statement))
+        return await read(partial(self._statements.fetch_all, statement=statement))
 
 
 def _select_matches(conditions: Conditions) -> Select[Any]:

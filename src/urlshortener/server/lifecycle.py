@@ -20,7 +20,7 @@ from contextlib import AbstractAsyncContextManager
 from datetime import timedelta
 from typing import Any
 
-from urlshortener.server.garbage_collection import freeze_startup_objects
+from urlshortener.garbage_collection import freeze_startup_objects
 from urlshortener.server.listener import Listener, accepting
 from urlshortener.server.readiness import Readiness
 from urlshortener.server.systemd import notify_ready

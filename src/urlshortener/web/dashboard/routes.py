@@ -17,9 +17,9 @@ from urlshortener.analytics.locations import Locations
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.blocklist.store import BlockedDomainStore
 from urlshortener.branding.store import BrandStore
+from urlshortener.garbage_collection import collect_soon
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Role
-from urlshortener.server.garbage_collection import collect_soon
 from urlshortener.web.auth import ApiKeyAuth
 from urlshortener.web.dashboard import (
     ACCOUNT,

@@ -6,6 +6,9 @@ import gc
 _THRESHOLD = 20_000  # new objects between two collections
 # For each generation. A full collection can take 100 ms, so frequent small collections must not cause more of them.
 _LOW_THRESHOLDS = 300, 10, 100
+_MAX_LATER_FREEZES = 25
+
+_remaining_freezes = 0
 
 
 def collect_rarely() -> None:
@@ -15,6 +18,24 @@ def collect_rarely() -> None:
 
 def freeze_startup_objects() -> None:
     """Stop scanning the objects that exist at startup. Scanning a hundred thousand takes tens of milliseconds."""
+    global _remaining_freezes  # noqa: PLW0603 (the garbage collector is global too)
+    _remaining_freezes = _MAX_LATER_FREEZES
+    _freeze()
+
+
+def freeze_soon() -> None:
+    """Schedule a collection, and a freeze of all live objects. Call this after caching many long-lived objects.
+
+    This includes the objects of running requests, which are never freed if they are in reference cycles. So only the
+    first 25 calls after `freeze_startup_objects` have an effect.
+    """
+    global _remaining_freezes  # noqa: PLW0603
+    if _remaining_freezes:
+        _remaining_freezes -= 1
+        asyncio.get_running_loop().call_soon(_freeze)
+
+
+def _freeze() -> None:
     gc.collect()
     gc.freeze()
 
