@@ -1,12 +1,14 @@
 """Changes of many links, restoring deleted links, and the API for tags."""
 
+from datetime import datetime
+from itertools import takewhile
 from typing import Any
 
 import httpx
 import pytest
 
 from tests.web.api import count_tags, created, problem
-from tests.web.conftest import Links
+from tests.web.conftest import Clock, Links
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import Principal, Role
@@ -20,15 +22,16 @@ async def changed(client: httpx.AsyncClient, **body: Any) -> dict[str, Any]:
     return dict(answer.json())
 
 
-async def test_links_are_changed_by_code_and_unknown_codes_are_ignored(shortener: httpx.AsyncClient) -> None:
+async def test_links_are_changed_by_code_and_unknown_codes_are_listed(shortener: httpx.AsyncClient) -> None:
     for code in ("ant", "bee", "cat"):
         await created(shortener, code=code, tags=["old"])
         assert (await shortener.get(f"/{code}")).status_code == 307
     change = {"enabled": False, "add_tags": ["New"], "remove_tags": ["old"], "expires_at": "2030-01-01T00:00:00Z"}
     body: dict[str, Any] = {"codes": ["ant", "bee", "bee", "nobody"], "change": change}
-    assert await changed(shortener, **body, dry_run=True) == {"changed": 2, "next_cursor": None}
+    expected = {"changed": 2, "next_cursor": None, "unknown_codes": ["nobody"]}
+    assert await changed(shortener, **body, dry_run=True) == expected
     assert (await shortener.get("/ant")).status_code == 307
-    assert await changed(shortener, **body) == {"changed": 2, "next_cursor": None}
+    assert await changed(shortener, **body) == expected
     assert [(await shortener.get(f"/{code}")).status_code for code in ("ant", "bee", "cat")] == [410, 410, 307]
     link = (await shortener.get("/api/v1/urls/ant")).json()
     assert (link["enabled"], link["tags"], link["expires_at"]) == (False, ["new"], "2030-01-01T00:00:00Z")
@@ -49,6 +52,27 @@ async def test_more_than_a_thousand_links_are_deleted_by_filter_in_several_reque
     assert again == {"changed": 200, "next_cursor": None}
     assert await changed(shortener, **body, cursor=first["next_cursor"]) == {"changed": 0, "next_cursor": None}
     assert [link["code"] for link in (await shortener.get("/api/v1/urls")).json()["items"]] == ["cat"]
+
+
+@pytest.mark.parametrize("dry_run", [True, False])
+async def test_a_deleted_link_is_unknown_but_one_that_needs_no_change_is_not(
+    shortener: httpx.AsyncClient, dry_run: bool
+) -> None:
+    for code in ("ant", "bee"):
+        await created(shortener, code=code)
+    await shortener.delete("/api/v1/urls/bee")
+    body: dict[str, Any] = {"change": {"enabled": True}, "dry_run": dry_run}
+    assert await changed(shortener, **body, codes=["ant"]) == {"changed": 1, "next_cursor": None}
+    result = await changed(shortener, **body, codes=["bee", "ant", "bee", "ANT", "not a code\0"])
+    assert result["unknown_codes"] == ["bee", "ANT", "not a code\0"]
+
+
+async def test_nothing_is_changed_if_a_code_is_not_valid_unicode(shortener: httpx.AsyncClient) -> None:
+    await created(shortener, code="cat")
+    body = rb'{"codes": ["cat", "a\ud800"], "change": {"delete": true}}'
+    response = await shortener.post("/api/v1/urls/changes", content=body, headers={"Content-Type": "application/json"})
+    assert problem(response) == (422, "INVALID_BODY", "codes") and "unpaired surrogate" in response.text
+    assert (await shortener.get("/cat")).status_code == 307
 
 
 async def test_all_links_to_a_domain_are_disabled_together(shortener: httpx.AsyncClient) -> None:
@@ -107,6 +131,51 @@ async def test_an_invalid_expiry_or_cursor_is_rejected(shortener: httpx.AsyncCli
     assert problem(await shortener.post(CHANGES, json=late)) == (422, "INVALID_PARAMETER", "expires_at")
     body = {"filter": {"tag": "a"}, "change": {"delete": True}, "cursor": "x"}
     assert problem(await shortener.post(CHANGES, json=body)) == (422, "INVALID_PARAMETER", "cursor")
+
+
+@pytest.mark.parametrize("method", ["GET", "PUT", "PATCH", "DELETE"])
+async def test_the_error_for_a_deleted_link_says_how_to_restore_it(
+    shortener: httpx.AsyncClient, clock: Clock, method: str
+) -> None:
+    await created(shortener, code="cat")
+    body = None if method in ("GET", "DELETE") else {"url": "https://example.com/"}
+    await shortener.delete("/api/v1/urls/cat")
+    clock.advance(seconds=1)
+    response = await shortener.request(method, "/api/v1/urls/cat", json=body)
+    assert problem(response) == (404, "NOT_FOUND", None) and "POST /api/v1/urls/cat/restore" in response.text
+    await shortener.delete("/api/v1/urls/cat?purge=true")
+    assert "restore" not in (await shortener.request(method, "/api/v1/urls/cat", json=body)).text
+
+
+async def test_two_lists_contain_all_changes_since_a_time(shortener: httpx.AsyncClient, clock: Clock) -> None:
+    """docs/api.md describes how to keep a copy of all links up to date in this way."""
+    for code in ("edited", "tagged", "restored", "deleted", "deleted-in-bulk", "deleted-before", "unchanged"):
+        await created(shortener, code=code)
+    await changed(shortener, codes=["restored", "deleted-before"], change={"delete": True})
+    clock.advance(hours=1)
+    await created(shortener, code="new")
+    await shortener.patch("/api/v1/urls/edited", json={"title": "Edited"})
+    await shortener.post("/api/v1/urls/restored/restore")
+    await shortener.delete("/api/v1/urls/deleted")
+    await changed(shortener, codes=["tagged"], change={"add_tags": ["sale"]})
+    await changed(shortener, codes=["deleted-in-bulk"], change={"delete": True})
+
+    async def recent(**filters: str) -> set[str]:
+        items = (await shortener.get("/api/v1/urls", params={"sort": "changed", **filters})).json()["items"]
+        links = takewhile(lambda link: datetime.fromisoformat(link["updated_at"]) >= clock.at, items)
+        return {link["code"] for link in links}
+
+    assert await recent() == {"new", "edited", "tagged", "restored"}
+    assert await recent(state="deleted") == {"deleted", "deleted-in-bulk"}
+
+
+@pytest.mark.parametrize("name", ["updated_after", "modifiedSince", "updated_before"])
+async def test_a_filter_by_the_time_of_a_change_is_not_mistaken_for_created_after(
+    shortener: httpx.AsyncClient, name: str
+) -> None:
+    response = await shortener.get("/api/v1/urls", params={name: "2026-01-01T00:00:00Z"})
+    assert problem(response) == (422, "INVALID_PARAMETER", name)
+    assert "sort=changed" in response.text and "created_after" not in response.text
 
 
 async def test_a_deleted_link_works_again_after_it_is_restored(shortener: httpx.AsyncClient) -> None:

@@ -88,10 +88,14 @@ class ChangeRequest(RequestBody):
 class ChangeResult:
     """How many links were changed."""
 
-    changed: int
+    changed: Annotated[int, Field(description="The number of matched links, even if they already had the new values.")]
     next_cursor: Annotated[
         str | None, Field(description="The cursor for the next request; null if all links were changed.")
     ]
+    unknown_codes: Annotated[
+        list[str],
+        Field(description="The codes that have no link, or whose link is deleted. Omitted if there are none."),
+    ] = OMITTED
 
 
 _TagName = Annotated[str, Field(description="1 to 64 characters, without commas.", examples=["summer"])]

@@ -1,6 +1,7 @@
 """The API routes for links. They only translate between HTTP and `LinkService`, which contains all rules."""
 
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from typing import Annotated, Any
 
@@ -9,11 +10,12 @@ from fastapi import APIRouter, Depends, Header, Query
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.errors import InvalidRequest
+from urlshortener.errors import InvalidRequest, NotFound, Unavailable
 from urlshortener.links.idempotency_keys import key_of_item
 from urlshortener.links.link import UNCHANGED, Change, Link
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
+from urlshortener.principal import Principal
 from urlshortener.web.api.csv_body import CSV_BODY
 from urlshortener.web.api.problem_schema import problems
 from urlshortener.web.api.route import api_router
@@ -99,7 +101,11 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
         cursor: Annotated[str | None, Query(description="The next_cursor of the previous page.")] = None,
         total: Annotated[bool, Query(description="Whether to return the number of all links that match.")] = False,
     ) -> Response:
-        """List links, by default the newest first."""
+        """List links, by default the newest first.
+
+        To find the changes since a time, use sort=changed, and stop when updated_at is more than a minute before that
+        time. Then repeat this with state=deleted. Erased links are in neither list, so make a full copy regularly.
+        """
         short_origin = public_url.of(request.scope)
         principal = request.state.principal
         after = None if cursor is None else parse_cursor(cursor, query.effective_sort)
@@ -127,7 +133,8 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
     async def get_link(request: Request, code: str) -> ShortLink:
         """Get a link."""
         short_origin = public_url.of(request.scope)
-        return ShortLink.of(await links.get(request.state.principal, code), short_origin)
+        async with _with_restore_hint(links, request.state.principal, code):
+            return ShortLink.of(await links.get(request.state.principal, code), short_origin)
 
     @router.put("/{code}", responses=problems(400, 401, 404, 413, 415, 422, 503))
     async def replace_link(request: Request, code: str, body: LinkReplace) -> ShortLink:
@@ -148,11 +155,24 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
     ) -> None:
         """Delete a link.
 
-        Its code cannot be used again. With purge=true, everything else about the link is erased, including its clicks.
-        This also works if the link is already deleted.
-        """
-        await (links.purge if purge else links.delete)(request.state.principal, code)
+        Its code cannot be used again. The status is 404 if the link is already deleted.
 
+        With purge=true, everything else about the link is erased, including its clicks. A deleted link can be purged.
+        """
+        async with _with_restore_hint(links, request.state.principal, code):
+            await (links.purge if purge else links.delete)(request.state.principal, code)
+
+    async def update(request: Request, code: str, change: Change) -> ShortLink:
+        short_origin = public_url.of(request.scope)
+        own_hosts = public_url.own_hosts(request.scope)
+        async with _with_restore_hint(links, request.state.principal, code):
+            return ShortLink.of(await links.update(request.state.principal, code, change, own_hosts), short_origin)
+
+    _add_qr_code_routes(router, links, public_url)
+    return router
+
+
+def _add_qr_code_routes(router: APIRouter, links: LinkService, public_url: PublicUrl) -> None:
     @router.get("/{code}/qr.svg", response_class=Response, responses=_file(MEDIA_TYPES["svg"], 404))
     async def get_svg_qr_code(request: Request, code: str, style: Annotated[QrCodeStyle, Depends()]) -> Response:
         """Get the QR code of a link as SVG."""
@@ -165,12 +185,18 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
         link = await links.get(request.state.principal, code)
         return qr_code(public_url.of(request.scope), link.code, "png", style)
 
-    async def update(request: Request, code: str, change: Change) -> ShortLink:
-        short_origin = public_url.of(request.scope)
-        own_hosts = public_url.own_hosts(request.scope)
-        return ShortLink.of(await links.update(request.state.principal, code, change, own_hosts), short_origin)
 
-    return router
+@asynccontextmanager
+async def _with_restore_hint(links: LinkService, principal: Principal, code: str) -> AsyncIterator[None]:
+    """If the block raises NotFound because the link is deleted, explain how to restore it."""
+    try:
+        yield
+    except NotFound:
+        with suppress(Unavailable):
+            link = (await links.get_many(principal, [code])).get(code)
+            if link and link.is_deleted:
+                raise NotFound(f"This link was deleted. An editor can restore it: POST {PATH}/{code}/restore") from None
+        raise
 
 
 def _with_key(item: NewLink, request_key: str | None, position: int) -> NewLink:

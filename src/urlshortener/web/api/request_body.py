@@ -20,7 +20,7 @@ _UNDECODABLE = re.compile("[\udc80-\udcff]")  # with `surrogateescape`, Python d
 
 
 class UnpairedSurrogate:
-    """Replaces a string that contains an unpaired surrogate (`"\\ud83c"`), which is valid JSON but not valid text."""
+    """Replaces a field that contains an unpaired surrogate (`"\\ud83c"`), which is valid JSON but not valid text."""
 
 
 def parse_json(body: bytes) -> object:
@@ -82,10 +82,12 @@ def _refuse(constant: str) -> None:
 def _without_surrogates(value: object) -> object:
     if not isinstance(value, dict):
         return value
-    return {
-        name: UnpairedSurrogate() if isinstance(field, str) and _SURROGATE.search(field) else field
-        for name, field in value.items()
-    }
+    return {name: UnpairedSurrogate() if _has_surrogate(field) else field for name, field in value.items()}
+
+
+def _has_surrogate(field: object) -> bool:
+    items = field if isinstance(field, list) else [field]
+    return any(isinstance(item, str) and _SURROGATE.search(item) for item in items)
 
 
 def _is_undecodable(item: object) -> bool:

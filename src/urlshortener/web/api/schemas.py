@@ -191,7 +191,7 @@ class ShortLink:
     short_url: Annotated[str, Field(description="The URL to share.")]
     original_url: Annotated[str, Field(description="The URL to redirect to, normalised as in browsers.")]
     created_at: datetime
-    updated_at: datetime
+    updated_at: Annotated[datetime, Field(description="The time of the last change or deletion. Clicks do not count.")]
     expires_at: datetime | None
     enabled: bool
     title: str | None
