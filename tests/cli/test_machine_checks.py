@@ -49,6 +49,16 @@ async def test_a_missing_or_old_backup_is_reported(tmp_path: Path) -> None:
     assert _has(await machine_checks.check_backup(settings), Level.OK, f"made on {time.date()}")
 
 
+@pytest.mark.parametrize("has_home", [True, False])
+async def test_the_suggested_folder_for_backups_is_writable(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_home: bool
+) -> None:
+    (tmp_path / "links.db").touch()
+    monkeypatch.setenv("HOME", str(tmp_path if has_home else tmp_path / "missing"))
+    findings = await machine_checks.check_backup(Settings.read({"DATA_DIR": str(tmp_path)}))
+    assert _has(findings, Level.NOTE, "--keep 14 " + ("~/urlshortener-backups" if has_home else f"{tmp_path}/backups"))
+
+
 async def test_a_damaged_links_database_is_named(tmp_path: Path) -> None:
     (tmp_path / "links.db").write_text("not a database")
     assert _has(await doctor.examine(Settings.read({"DATA_DIR": str(tmp_path)})), Level.ERROR, "links.db is damaged")

@@ -7,6 +7,7 @@ counts.
 import contextlib
 import dataclasses
 import os
+import shlex
 import shutil
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -49,6 +50,18 @@ async def back_up(settings: Settings, path: Path) -> None:
         backup_format.pack(content, folder / "archive")
         (folder / "archive").rename(path)
         backup_format.sync_folder(path.parent)
+
+
+def suggest_folder(settings: Settings) -> str | None:
+    """Return a folder for backups, quoted for a shell. Return None unless both databases are SQLite.
+
+    It is in the home folder if that is writable. Otherwise, as in the container image, it is in DATA_DIR.
+    """
+    if {settings.links_url.scheme, settings.stats_url.scheme} != {"sqlite"}:
+        return None
+    if os.access(os.path.expanduser("~"), os.W_OK):  # noqa: PTH111  # Path raises an error if there is no home folder
+        return "~/urlshortener-backups"
+    return shlex.quote(str(settings.data_dir.absolute() / "backups"))
 
 
 def record_backup(settings: Settings, now: datetime) -> None:

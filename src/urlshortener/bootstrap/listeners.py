@@ -10,6 +10,7 @@ from fastapi import APIRouter
 from starlette.routing import Route
 
 from urlshortener.analytics.repository import AnalyticsRepository
+from urlshortener.bootstrap import backup
 from urlshortener.bootstrap.services import Services, Stores
 from urlshortener.clock import utc_now
 from urlshortener.events.visitor import Visitors
@@ -120,6 +121,7 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
             proxies,
             public_url,
             _doctor_variables(settings),
+            backup_folder=backup.suggest_folder(settings),
         ),
         systems={
             "links": _SYSTEMS[settings.links_url.scheme],

@@ -10,7 +10,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from urlshortener.bootstrap import backends, folder_checks
-from urlshortener.bootstrap.backup import last_backup
+from urlshortener.bootstrap.backup import last_backup, suggest_folder
 from urlshortener.clock import utc_now
 from urlshortener.errors import ConfigError
 from urlshortener.findings import Finding, error, format_size, note, ok
@@ -55,10 +55,11 @@ def _check_folder(folder: Path, min_free_bytes: int) -> Finding:
 
 async def check_backup(settings: Settings) -> list[Finding]:
     """Report when `urlshortener backup` last succeeded. Report nothing unless both databases are SQLite."""
-    if {settings.links_url.scheme, settings.stats_url.scheme} != {"sqlite"} or not backends.links_exist(settings):
+    folder = suggest_folder(settings)
+    if folder is None or not backends.links_exist(settings):
         return []
     subject, time = Message("backup"), await asyncio.to_thread(last_backup, settings)
-    command = _backup_command(settings)
+    command = _backup_command(settings, folder)
     advice = Message(
         "Make a backup every day, and copy it to another machine. "
         "The file docs/backups.md in the source code has examples for systemd and Docker. "
@@ -77,14 +78,14 @@ async def check_backup(settings: Settings) -> list[Finding]:
     return [ok(subject, Message("the last one was made on %(day)s", day=time.date()), advice)]
 
 
-def _backup_command(settings: Settings) -> str:
+def _backup_command(settings: Settings, backup_folder: str) -> str:
     """Return a shell command for a backup. It sets variables, because cron lacks the service's environment."""
     folder = str(settings.data_dir.absolute())
     defaults = _backup_variables(Settings.read({"DATA_DIR": folder}))
     changed = {name: value for name, value in _backup_variables(settings).items() if value != defaults[name]}
     variables = " ".join(f"{name}={shlex.quote(value)}" for name, value in {"DATA_DIR": folder, **changed}.items())
     command = shlex.join([sys.executable, "-m", "urlshortener", "backup", "--keep", "14"])
-    return f"{variables} {command} ~/urlshortener-backups"
+    return f"{variables} {command} {backup_folder}"
 
 
 def _backup_variables(settings: Settings) -> dict[str, str]:

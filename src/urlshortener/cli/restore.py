@@ -12,6 +12,7 @@ async def run(settings: Settings, arguments: argparse.Namespace) -> int:
     replaced = backup.restore(settings, arguments.file, utc_now(), replace=arguments.replace)
     print(f"{arguments.file} was restored to {settings.data_dir}. You can start the service now.")
     print("People, passwords and API keys were restored too. Repeat any changes made to them since the backup.")
+    print("If you have disabled abusive links or blocked domains since then, do so again.")
     if replaced is not None:
         print(f"The previous data is in {replaced}. Delete this folder when you no longer need it.")
     return 0

@@ -1,6 +1,7 @@
 """The page "Health"."""
 
 import asyncio
+import re
 import shlex
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -151,6 +152,15 @@ async def test_the_doctor_command_has_the_settings_and_names_the_secrets() -> No
     text = await show(health_page(DATA_DIR="/my data", SHORTENER_PORT="80", LINKS_URL=None))
     assert f"DATA_DIR='/my data' SHORTENER_PORT=80 {shlex.quote(sys.executable)} -m urlshortener doctor" in text
     assert "secret environment variables: LINKS_URL" in text
+
+
+@pytest.mark.parametrize("folder", ["/data/backups", None])
+async def test_backup_commands_are_shown_only_if_they_support_the_databases(folder: str | None) -> None:
+    examine, waiting = AsyncMock(return_value=[]), AsyncMock(return_value=0)
+    text = await show(HealthPage(examine, waiting, PROXIES, PublicUrl(PROXIES, ""), {}, backup_folder=folder))
+    commands = re.findall("-m urlshortener ([a-z]+)", text)
+    assert commands == (["doctor", "backup", "restore"] if folder else ["doctor"])
+    assert ("backup --keep 14 /data/backups" in text) == bool(folder)
 
 
 async def test_with_a_warning_the_page_does_not_say_that_everything_works(

@@ -24,6 +24,7 @@ class HealthPage:
     """Runs the checks at most every 5 seconds, however many people look at the page.
 
     `variables` are the environment variables that configure the service. Secrets have the value None.
+    `backup_folder` is quoted for a shell. It is None if the command `backup` does not support the databases.
     """
 
     def __init__(
@@ -33,12 +34,15 @@ class HealthPage:
         proxies: TrustedProxies,
         public_url: PublicUrl,
         variables: Mapping[str, str | None],
+        *,
+        backup_folder: str | None = None,
     ) -> None:
         self._examine = examine
         self._read_waiting = read_waiting
         self._proxies = proxies
         self._public_url = public_url
         self._variables = variables
+        self._backup_folder = backup_folder
         self._checks: asyncio.Future[Sequence[Finding]] | None = None
         self._started_at = 0.0
 
@@ -53,7 +57,8 @@ class HealthPage:
             no_clicks_missing=any(f.subject == MISSING_CLICKS and f.level is Level.OK for f in findings),
             waiting=waiting,
             host=request.url.netloc,
-            doctor_command=" ".join([*assignments, shlex.quote(sys.executable), "-m urlshortener doctor"]),
+            program=" ".join([*assignments, shlex.quote(sys.executable), "-m urlshortener"]),
+            backup_folder=self._backup_folder,
             secret_names=[name for name, value in self._variables.items() if value is None],
         )
 
