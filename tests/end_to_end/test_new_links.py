@@ -194,7 +194,7 @@ def test_a_corrected_import_shows_its_result_from_the_top(chromium: Browser, sys
         expect(page.locator(".cells .error")).to_be_visible()
         page.get_by_label("Target URL, row 13").fill(TARGET)
         expect(page.locator(".cells .error")).to_be_hidden()
-        page.get_by_role("button", name="Create 12 links").click()
+        page.get_by_role("button", name="Check and create all links").click()
         expect(page.get_by_role("heading", name="12 links created")).to_be_in_viewport()
 
 
@@ -208,7 +208,7 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
         expect(page.get_by_text("This is not a URL")).to_be_in_viewport()
         page.get_by_label("Target URL, row 9").fill("example.com/7")
         expect(page.locator("#errors")).to_be_hidden()
-        page.get_by_role("button", name="Create 40 links").click()
+        page.get_by_role("button", name="Check and create all links").click()
         expect(page.get_by_role("heading", name="40 links created")).to_be_focused()
         page.get_by_role("link", name="Print QR codes").click()
         expect(page.get_by_role("img", name="QR code of")).to_have_count(40)
@@ -217,12 +217,13 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
 
 
 def test_an_edit_of_an_import_removes_the_numbers_of_valid_and_invalid_rows(chromium: Browser, system: System) -> None:
+    more_rows = "".join(f"\nexample.com/valid-{number}" for number in range(3))
     with new_page(chromium) as page:
         sign_in(page, system)
         page.get_by_role("link", name="Create many links").click()
-        page.get_by_label("Copy the cells").fill("url\nexample.com/valid\nno address\nnor this")
+        page.get_by_label("Copy the cells").fill(f"url\nexample.com/valid\nno address\nnor this{more_rows}")
         page.get_by_role("button", name="Preview the import").click()
-        expect(page.get_by_role("button", name="Skip rows with errors and create 1 link")).to_be_visible()
+        expect(page.get_by_role("button", name="Skip rows with errors and create 4 links")).to_be_visible()
         page.get_by_label("Target URL, row 3").fill("example.com/corrected")
         expect(page.get_by_role("button", name="Skip rows with errors and create the others")).to_be_visible()
         expect(page.locator("#errors")).to_contain_text("Errors from the last check: row 3, row 4")
@@ -362,10 +363,23 @@ def test_a_row_of_an_import_is_left_out(chromium: Browser, system: System, has_s
         page.goto(f"{pages_of(system)}/ui/import")
         page.get_by_label("Copy the cells").fill(f"url\nno address\nexample.com/kept/{has_scripts}")
         page.get_by_role("button", name="Preview the import").click()
-        page.get_by_label("Leave out this row, row 2").check()
-        page.get_by_role("button", name="Create the new links" if has_scripts else "Create 2 links").click()
+        page.get_by_label("Leave out, row 2").check()
+        page.get_by_role("button", name="Create the new links" if has_scripts else "Check and create all links").click()
         expect(page.get_by_role("heading", name="1 link created")).to_be_visible()
         expect(page.get_by_text("(row 3)")).to_be_visible()
+
+
+def test_utm_values_of_an_import_are_replaced_as_soon_as_the_box_is_ticked(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.get_by_label("Copy the cells").fill("url,utm_source\nexample.com/tick-a,Fax\nexample.com/tick-b,fax")
+        page.get_by_role("button", name="Preview the import").click()
+        page.get_by_label("Replace these values").click()
+        expect(page.get_by_text("The UTM values were replaced")).to_be_in_viewport()
+        expect(page.get_by_label("Campaign source, row 2")).to_have_value("fax")
+        page.get_by_role("button", name="Create 2 links").click()
+        expect(page.get_by_role("heading", name="2 links created")).to_be_visible()
 
 
 @pytest.mark.parametrize("width", [1280, 700])
@@ -384,9 +398,7 @@ def test_the_preview_of_a_wide_table_shows_whole_cells_and_errors(
         page.goto(f"{pages_of(system)}/ui/import")
         page.locator("#table").fill(table)
         page.get_by_role("button", name="Preview the import").click()
-        expect(page.get_by_role("link", name="Edit the existing link")).to_have_attribute(
-            "href", f"/ui/links/{taken}?tab=settings"
-        )
+        expect(page.get_by_role("button", name="Change the target of 1 existing link")).to_be_visible()
         cut_off = "fields => fields.filter(each => each.scrollWidth > each.clientWidth).map(each => each.value)"
         assert page.locator(".cells input").evaluate_all(cut_off) == []
         assert page.locator(".cells .check").first.evaluate("label => label.offsetWidth") < 250

@@ -21,7 +21,7 @@ class TableForm(HTMLParser):
 
     def handle_starttag(self, tag: str, attributes: list[tuple[str, str | None]]) -> None:
         given = dict(attributes)
-        if tag == "input" and given.get("name") and given.get("type") != "checkbox":
+        if tag == "input" and given.get("name") and (given.get("type") != "checkbox" or "checked" in given):
             self.fields.append((given["name"] or "", given.get("value") or ""))
 
 
@@ -48,6 +48,20 @@ async def finish(browser: httpx.AsyncClient, page: httpx.Response, fields: Field
     """Press the button that skips the rows with errors."""
     [value] = re.findall('name="finish" value="([^"]*)"', page.text)
     return await send(browser, fields or TableForm(page.text).fields, finish=value)
+
+
+async def preview_targets(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
+    """Return the preview of the new targets. Press the button that leads to it, if there is one."""
+    if 'name="preview_targets"' not in page.text:
+        return page
+    return await send(browser, TableForm(page.text).fields, preview_targets="yes")
+
+
+async def change_targets(
+    browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None
+) -> httpx.Response:
+    [keys] = re.findall('name="targets" value="([^"]*)"', (await preview_targets(browser, page)).text)
+    return await send(browser, fields or TableForm(page.text).fields, targets=keys)
 
 
 def codes_in(page: httpx.Response) -> list[str]:

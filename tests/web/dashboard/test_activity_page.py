@@ -224,7 +224,7 @@ async def test_admins_see_who_changed_a_link_to_lead_to_a_domain(browser: httpx.
         await links.service.update(INTRUDER, "cat", Change(f"https://evil.example/{path}"), NO_HOSTS)
     await browser.post("/ui/links/cat", data={"action": "disable"})
     text = text_of(await browser.get("/ui?domain=evil.example"))
-    assert "created by: admin (1) Their targets were changed by: key ci (1) " in text
+    assert "created by: admin (1 link) Their targets were changed by: key ci (1 link) " in text
 
 
 async def test_admins_see_who_created_the_links_to_a_domain(browser: httpx.AsyncClient, links: Links) -> None:
@@ -232,7 +232,7 @@ async def test_admins_see_who_created_the_links_to_a_domain(browser: httpx.Async
     for code in ("cat", "dog"):
         await links.service.create(INTRUDER, NewLink("https://www.evil.example/", code), NO_HOSTS)
     page = await browser.get("/ui?domain=evil.example")
-    assert "were created by: key ci (2), admin (1)" in text_of(page)
+    assert "were created by: key ci (2 links), admin (1 link)" in text_of(page)
     history = await browser.get("/ui/links/cat?tab=history")
     assert follow(page, "key ci") == follow(history, "Show what else key ci has changed") == "/ui/activity?name=key+ci"
 

@@ -65,13 +65,39 @@ async def test_chosen_columns_are_used_when_the_links_are_created(browser: httpx
 
 @pytest.mark.parametrize(
     ("names", "name", "code"),
-    [("Name,Title", "cat", "cat"), ("Name,Title", "Anna", ""), ("Name,Note", "cat", ""), ("Name,Code", "cat", "dog")],
+    [
+        ("Name,Title", "cat", "cat"),
+        ("Name,Title", "Anna", ""),
+        ("Name,Note", "cat", ""),
+        ("Name,Code", "cat", "dog"),
+        ("Name,Note", "spring-sale", "spring-sale"),
+        ("Name,Note", "Spring-Sale", ""),
+        ("Name,Code", "spring-sale", "dog"),
+        ("Name,Kurzlink", "spring-sale", "dog"),
+        ("Name,Short link (code)", "spring-sale", "dog"),
+    ],
 )
-async def test_a_name_beside_a_title_can_be_the_code(
+async def test_a_name_is_the_code_if_it_looks_like_one(
     browser: httpx.AsyncClient, names: str, name: str, code: str
 ) -> None:
     page = await check(browser, f"url,{names}\nhttps://example.com/,{name},dog")
     assert ("code", code) in TableForm(page.text).fields
+
+
+@pytest.mark.parametrize(
+    ("names", "column"),
+    [
+        (["spring-li", "spring-mail", "pricing"], "code"),
+        (["e-book", "flyer", "poster"], "title"),
+        (["e-book", "e-book"], "title"),
+        (["2026-10-01", "2026-10-02"], "title"),
+    ],
+)
+async def test_names_without_titles_are_codes_if_most_have_a_hyphen(
+    browser: httpx.AsyncClient, names: list[str], column: str
+) -> None:
+    page = await check(browser, "url,Name" + "".join(f"\nexample.com,{name}" for name in names))
+    assert [value for name, value in TableForm(page.text).fields if name == column] == names
 
 
 async def test_unknown_columns_are_kept_while_errors_are_corrected(browser: httpx.AsyncClient) -> None:

@@ -121,10 +121,49 @@ async def test_clearing_the_remaining_rows_ends_an_import(browser: httpx.AsyncCl
 
 async def test_leaving_out_a_repeated_row_keeps_the_other_one_and_the_row_numbers(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code,Foo\nexample.com/a,ant,x\nexample.com/a,ant,y\nexample.com/c,cat,z")
-    assert re.findall(r'name="leave_out" value="(\d+)"', page.text) == ["0", "1"]
     response = await send(browser, [*TableForm(page.text).fields, ("leave_out", "1"), ("column-0", "title")])
     result = await browser.get(response.headers["Location"])
     assert re.findall(r"/(\w+) (\w) \(row (\d)\)", text_of(result)) == [("ant", "x", "2"), ("cat", "z", "4")]
+
+
+async def test_a_valid_row_can_be_left_out(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nexample.com/a,ant\nexample.com/b,bee")
+    first, _ = re.findall(r'name="leave_out" value="(\d+)"', page.text)
+    response = await send(browser, TableForm(page.text).fields, leave_out=first)
+    assert codes_in(await browser.get(response.headers["Location"])) == ["bee"]
+
+
+async def test_a_row_that_was_left_out_can_be_included_again(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code,Foo\nexample.com/a,ant,x\nexample.com/b,ant,y")
+    page = await send(browser, TableForm(page.text).fields, leave_out="1", check="yes")
+    page = await send(browser, TableForm(page.text).fields, check="yes")
+    assert "Create 1 link " in text_of(page) and "No errors found" in text_of(page)
+    fields = [each for each in TableForm(page.text).fields if each != ("leave_out", "1")]
+    fields[fields.index(("code", "ant"))] = "code", "bee"
+    result = await browser.get((await send(browser, [*fields, ("column-0", "title")])).headers["Location"])
+    assert re.findall(r"/(\w+) (\w) \(row (\d)\)", text_of(result)) == [("bee", "x", "2"), ("ant", "y", "3")]
+
+
+async def test_a_row_that_was_left_out_is_shown_even_far_down_in_a_table(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url\n" + "".join(f"example.com/{number}\n" for number in range(150)) + "no address")
+    page = await send(browser, TableForm(page.text).fields, leave_out="150", check="yes")
+    assert {("url", "no address"), ("leave_out", "150")} <= set(TableForm(page.text).fields)
+
+
+@pytest.mark.parametrize("button", ["check", "back"])
+async def test_the_cells_are_kept_if_all_rows_are_left_out(browser: httpx.AsyncClient, button: str) -> None:
+    page = await check(browser, "url,title\nno address,Typed")
+    page = await send(browser, [*TableForm(page.text).fields, ("leave_out", "0"), (button, "yes")])
+    assert page.status_code == 200 and "Typed" in page.text
+    assert ("are included again" in page.text) == (button == "back")
+
+
+async def test_no_other_code_is_suggested_for_a_row_that_was_pasted_twice(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nexample.com/a,ant\nexample.com/a,ant\nexample.com/b,ant")
+    assert re.findall(r"Use /([\w-]+)", page.text) == ["ant-2"]
+    assert page.text.index("Use /ant-2") > page.text.index('id="code-2"')
+    page = await check(browser, "url,code\nexample.com/a,my code\nexample.com/a,my code")
+    assert re.findall(r"Use /([\w-]+)", page.text) == ["my-code"]
 
 
 async def test_a_code_is_repeated_even_if_the_other_row_has_an_error(browser: httpx.AsyncClient) -> None:
@@ -137,7 +176,6 @@ async def test_a_code_is_repeated_even_if_the_other_row_has_an_error(browser: ht
 async def test_a_row_that_was_pasted_twice_is_marked(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,Foo\nexample.com/a,x\nexample.com/a,y\nexample.com/a,x")
     assert "as an earlier row: row 4 " in text_of(page) and "Same as row 2" in text_of(page)
-    assert re.findall(r'name="leave_out" value="(\d+)"', page.text) == ["2"]
     assert "No errors found" not in page.text
 
 

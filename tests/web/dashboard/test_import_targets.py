@@ -7,7 +7,15 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.imports import Fields, TableForm, check, corrected, create, send
+from tests.web.dashboard.imports import (
+    TableForm,
+    change_targets,
+    check,
+    corrected,
+    create,
+    preview_targets,
+    send,
+)
 from tests.web.dashboard.pages import follow, press_undo, shorten, text_of
 from tests.web.dashboard.undo import NO_HOSTS
 from urlshortener.links.link import Change
@@ -17,20 +25,6 @@ from urlshortener.web.dashboard.imports.updates import MAX_UPDATES
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE
 
 OLD, NEW = "https://example.com/old", "https://example.com/new"
-
-
-async def preview_targets(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
-    """Return the preview of the new targets. Press the button that leads to it, if there is one."""
-    if 'name="preview_targets"' not in page.text:
-        return page
-    return await send(browser, TableForm(page.text).fields, preview_targets="yes")
-
-
-async def change_targets(
-    browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None
-) -> httpx.Response:
-    [keys] = re.findall('name="targets" value="([^"]*)"', (await preview_targets(browser, page)).text)
-    return await send(browser, fields or TableForm(page.text).fields, targets=keys)
 
 
 def table_of(url: str, codes: list[str]) -> str:
@@ -199,3 +193,15 @@ async def test_the_row_of_a_disabled_link_does_not_prevent_new_links(browser: ht
     await links.service.update(ADMIN, "ant", Change(enabled=False), NO_HOSTS)
     page = await check(browser, f"url,code,enabled\n{OLD},ant,false\n{NEW},bee,true")
     assert [row["code"] for row in await create(browser, TableForm(page.text).fields)] == ["bee"]
+
+
+async def test_a_row_links_to_its_existing_link_unless_a_button_offers_the_new_target(
+    browser: httpx.AsyncClient,
+) -> None:
+    await shorten(browser, OLD, code="cat")
+    assert (
+        follow(await check(browser, f"url,code\n{OLD},cat"), "Edit the existing link") == "/ui/links/cat?tab=settings"
+    )
+    page = await check(browser, f"url,code\n{NEW},cat")
+    assert "Edit the existing link" not in page.text
+    assert "Edit the existing link" in (await preview_targets(browser, page)).text

@@ -83,7 +83,7 @@ async def test_an_invalid_title_is_not_reported_as_a_conflict(browser: httpx.Asy
     page = await check(browser, "url,code,title\nexample.com/,ant,Typed")
     fields = [(name, "x" * 600 if name == "title" else value) for name, value in TableForm(page.text).fields]
     text = text_of(await send(browser, fields, titles=previewed_titles(page)))
-    assert "No titles were updated." in text and "1 row has an error." in text and "since the preview" not in text
+    assert "No titles were updated." in text and "1 link cannot be created" in text and "since the preview" not in text
 
 
 async def test_a_cleared_title_is_not_reported_as_saved(browser: httpx.AsyncClient) -> None:

@@ -64,6 +64,7 @@ from urlshortener.web.dashboard.links.link_page import LinkPages
 from urlshortener.web.dashboard.links.list_page import ListPages
 from urlshortener.web.dashboard.live_page import LivePage
 from urlshortener.web.dashboard.render import color_route, static_route, with_compression
+from urlshortener.web.dashboard.utm_parameters import Campaigns
 from urlshortener.web.public_url import PublicUrl
 
 
@@ -88,11 +89,12 @@ def dashboard_routes(
 ) -> list[Route]:
     """The routes below /ui. `systems` contains the name of each database and of the broker, for the page "Live"."""
     clicks = ClicksReader(analytics, explainer, locations)
-    lists = ListPages(links, analytics, public_url, now)
+    campaigns = Campaigns(links, now)
+    lists = ListPages(links, analytics, campaigns, public_url, now)
     pages = LinkPages(links, analytics, clicks, public_url, now)
     groups = GroupPages(links, analytics, clicks)
     changes = ChangePages(links, public_url, lists.show_failed_change, now)
-    imports = ImportPages(links, public_url)
+    imports = ImportPages(links, campaigns, public_url)
     imported = ImportResultPage(links, analytics, public_url)
     credentials = CredentialFinder(people, api_keys, account_history, now)
     keys = KeyPages(api_keys, credentials, public_url, now)

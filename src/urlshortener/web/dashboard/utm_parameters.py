@@ -59,6 +59,10 @@ class Campaigns:
             self._expires_at = self._now() + _MAX_AGE
         return self._found
 
+    def clear_cache(self) -> None:
+        """Make the next call of `recent` read the links again."""
+        self._expires_at = None
+
     def add(self, url: str) -> None:
         """Put the parameters of a new link first."""
         if new := parameters_of(url):

@@ -31,7 +31,7 @@ from urlshortener.web.dashboard.activity.row_undo import UNDO_ROW, read_result
 from urlshortener.web.dashboard.activity.rows import AccountEntry, ActivityRows, Entry, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
 from urlshortener.web.dashboard.forms import read_form
-from urlshortener.web.dashboard.links.change_pages import message_of, with_restore_note
+from urlshortener.web.dashboard.links.change_messages import message_of, with_restore_note
 from urlshortener.web.dashboard.links.list_view import code_or_text
 from urlshortener.web.dashboard.render import may_be_forged, page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl

@@ -36,7 +36,7 @@ from urlshortener.web.dashboard.clicks.tables import (
 )
 from urlshortener.web.dashboard.clicks.view import ALL_TIME, MAX_LINKS_FOR_GRAPH, PERIODS, View
 from urlshortener.web.dashboard.link_counts import find_links
-from urlshortener.web.dashboard.links.change_pages import tag_message
+from urlshortener.web.dashboard.links.change_messages import tag_message
 from urlshortener.web.dashboard.links.list_view import ListView
 from urlshortener.web.dashboard.render import is_partial, is_scripted, reader_zone, redirect, render, tag_url
 from urlshortener.web.dashboard.utm_parameters import find_campaign_link
@@ -58,7 +58,10 @@ class GroupPages:
         self._download_lock = asyncio.Lock()  # each download reads the records of many links
 
     async def show_all(self, request: Request, principal: Principal) -> Response:
-        """Show the clicks on all links."""
+        """Show the clicks on all links. With the parameter `tag`, as in the list, redirect to the page of that tag."""
+        parameters = dict(request.query_params)
+        if tag := parameters.pop("tag", "").strip():
+            return redirect(f"{tag_url(normalise_tag(tag, 'tag'))}?{urlencode(parameters)}".removesuffix("?"))
         return await self._show(request, principal, View.read(ALL_CLICKS, request.query_params, _DEFAULT_PERIOD), None)
 
     async def show_tags(self, request: Request, principal: Principal) -> Response:

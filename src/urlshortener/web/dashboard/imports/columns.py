@@ -49,6 +49,7 @@ _DATE_NAMES = {
     **dict.fromkeys(("until", "activeuntil", "runsuntil", "validuntil"), "expires_at"),
 }
 _LIKELY_CODE = re.compile("[a-z0-9_-]*")  # a column "Name" with other cells may contain names of people
+_HYPHENATED = re.compile(r"[a-z]\w*-\w")  # `spring-sale`, but not a date
 # A host alone is not enough, because `flyer.pdf` and `anna.meier` look the same.
 _URL = re.compile(r"(?i:https?://|www\.)|(?:[\w-]+\.)+[a-z]{2,}/")
 _SAMPLED_ROWS = 100
@@ -129,19 +130,27 @@ def _with_field_names(names: Sequence[str], rows: Sequence[TableRow]) -> Sequenc
     labels = [*LINK_COLUMNS.items(), ("code", Message("Code"))]
     by_label = {translate(label).lower(): column for column, label in labels}
     fields = {name: by_label.get(name.lower()) or _DATE_NAMES.get(plain_name(name)) for name in unknown}
-    has_title = "title" in map(plain_name, names)
     for place, name in enumerate(names):
-        cells = _column(rows, place)
-        if has_title and plain_name(name) == "name" and all(map(_LIKELY_CODE.fullmatch, cells)):
-            fields[name] = "code"
-        elif (other := _OTHER_LABELS.get(name.lower())) and other not in fields.values():
-            has_urls = other == "code" and any("/" in cell for cell in cells)
+        if (other := _OTHER_LABELS.get(name.lower())) and other not in fields.values():
+            has_urls = other == "code" and any("/" in cell for cell in _column(rows, place))
             fields[name] = None if has_urls else other
+    if "code" not in fields.values():
+        fields |= {name: "code" for place, name in enumerate(names) if _is_name_with_codes(names, rows, place)}
     renamed: list[str] = []
     for name in names:
         field = fields.get(name)
         renamed.append(field if field and field in missing and field not in renamed else name)
     return renamed
+
+
+def _is_name_with_codes(names: Sequence[str], rows: Sequence[TableRow], place: int) -> bool:
+    """Whether this is a column "Name" with codes. Without a column "Title", most cells must have a hyphen."""
+    if plain_name(names[place]) != "name":
+        return False
+    cells = list(filter(None, _column(rows, place)))
+    hyphenated = set(filter(_HYPHENATED.match, cells))
+    has_title = "title" in map(plain_name, names)
+    return all(map(_LIKELY_CODE.fullmatch, cells)) and (has_title or 2 * len(hyphenated) > len(cells))
 
 
 def _find_url_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Sequence[int]:

@@ -60,7 +60,8 @@ async def describe_errors(
     existing = {position for position, error in zip(taken, checked, strict=True) if isinstance(error, LinkExists)}
     conflicts = {position: saved[codes[position]] for position in taken if position not in existing}
     messages = {each: _messages(errors[each], cells, conflicts.get(each)) for each, cells in rows.items()}
-    wanted = [(position, code) for position, code in codes.items() if "code" in messages[position]]
+    excluded = _rows_without_suggestion(table, errors)
+    wanted = [(each, code) for each, code in codes.items() if "code" in messages[each] and each not in excluded]
     candidates = await _find_candidates(links, principal, dict(wanted[:_MAX_SUGGESTIONS]), existing)
     suggested = await asyncio.to_thread(_choose_codes, candidates, table) if candidates else {}
     return RowErrors(messages, suggested, conflicts)
@@ -81,6 +82,19 @@ def find_repeated_codes(
         for position, row in new.items()
         if position not in errors and row.code and fold_case(row.code) in codes
     }
+
+
+def _rows_without_suggestion(table: LinkTable, errors: Mapping[int, InvalidRequest]) -> Collection[int]:
+    """Return the positions of repeated rows, and of their originals if the repeated code is their only error.
+
+    Suggesting another code for one of them would create the same link twice.
+    """
+    positions = sorted(errors)
+    repeated = table.only(positions).repeated_rows
+    first_numbers = set(repeated.values())
+    originals = {each for each in positions if table.numbers[each] in first_numbers}
+    copies = {positions[index] for index in repeated}
+    return copies | {each for each in originals if isinstance(errors[each], RepeatedCode)}
 
 
 async def _find_candidates(

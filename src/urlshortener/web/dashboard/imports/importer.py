@@ -5,6 +5,7 @@ import dataclasses
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import tzinfo
+from itertools import chain
 
 from urlshortener.errors import CodeTaken, InvalidRequest, LinkExists
 from urlshortener.links.own_hosts import OwnHosts
@@ -12,10 +13,12 @@ from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.imports.errors import RowErrors, describe_errors, find_repeated_codes
+from urlshortener.web.dashboard.imports.spellings import Replacement, find_replacements
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import LinkTable
 from urlshortener.web.dashboard.imports.updates import LinkUpdates, Update
 from urlshortener.web.dashboard.link_form import as_tag, taken_code_error
+from urlshortener.web.dashboard.utm_parameters import Campaigns, parameters_of
 
 Errors = dict[int, InvalidRequest]
 """The error of each row that cannot be created, by position. LinkExists means that the row is skipped."""
@@ -30,6 +33,7 @@ class Findings:
     duplicates: Mapping[int, str] = field(default_factory=dict)  # the code of a link with the same target
     new_titles: Mapping[int, Update] = field(default_factory=dict)
     new_targets: Mapping[int, Update] = field(default_factory=dict)
+    replacements: Sequence[Replacement] = ()  # of campaign parameters with an unusual spelling
     created: int = 0  # the number of links that earlier parts have created
 
 
@@ -42,6 +46,7 @@ class Importer:
     """
 
     links: LinkService
+    campaigns: Campaigns
     principal: Principal
     own_hosts: OwnHosts
     zone: tzinfo  # of dates without a time zone
@@ -70,22 +75,26 @@ class Importer:
 
     async def inspect(self, table: LinkTable, state: ImportState, errors: Errors) -> Findings:
         """Describe these errors, and find duplicates and the values that differ from those of existing links."""
-        found = await self._find_duplicates(table)
+        rows, _ = await self._read_rows(table)
+        found = await self._find_duplicates(rows)
         keys = state.idempotency_keys(table.first_part())
         # After going back in the browser, a row's own link is not a duplicate.
         used = await self.links.find_used_keys(self.principal, [keys[position] for position in found]) if found else ()
+        existing = {position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)}
         return Findings(
             errors=await describe_errors(self.links, self.principal, table, errors_to_correct(errors), self.own_hosts),
-            existing={position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)},
+            existing=existing,
             duplicates={each: code for each, code in found.items() if each not in errors and keys[each] not in used},
             new_titles=await self.updates.find_titles(table, errors),
             new_targets=await self.updates.find_targets(table, errors),
+            replacements=await self._find_replacements(rows, {*existing, *found}),
             created=await self.links.count_created(self.principal, state.key_prefix) if state.done else 0,
         )
 
     async def without_duplicates(self, table: LinkTable, marked: Collection[str]) -> LinkTable:
         """Remove the rows at these positions, unless they have been edited so that they are no longer duplicates."""
-        duplicates = await self._find_duplicates(table)
+        rows, _ = await self._read_rows(table)
+        duplicates = await self._find_duplicates(rows)
         return await asyncio.to_thread(table.without, {position for position in duplicates if str(position) in marked})
 
     async def create(self, table: LinkTable, state: ImportState, *, only_valid: bool) -> Errors:
@@ -119,17 +128,28 @@ class Importer:
         }
         self.count_new_links(len(new))
         created = await self.links.create_many(self.principal, list(new.values()), self.own_hosts)
+        self.campaigns.clear_cache()
         errors |= {
             position: each for position, each in zip(new, created, strict=True) if isinstance(each, InvalidRequest)
         }
         return {position: error for position, error in errors.items() if position not in excluded}
 
-    async def _find_duplicates(self, table: LinkTable) -> dict[int, str]:
+    async def _find_duplicates(self, rows: Mapping[int, NewLink]) -> dict[int, str]:
         """Find the rows without a code whose target already has an active link. Return that link's code by position."""
-        new, _ = await self._read_rows(table)
-        urls = {position: row.url for position, row in new.items() if not row.code}
+        urls = {position: row.url for position, row in rows.items() if not row.code}
         codes = await self.links.find_by_urls(self.principal, urls.values(), self.own_hosts)
         return {position: codes[url] for position, url in urls.items() if url in codes}
+
+    async def _find_replacements(
+        self, rows: Mapping[int, NewLink], positions_with_link: Container[int]
+    ) -> Sequence[Replacement]:
+        """Find unusual spellings of campaign parameters. The spellings of rows that already have a link are kept."""
+        urls = {position: row.url for position, row in rows.items() if "utm_" in row.url}
+        if not urls:
+            return ()
+        existing = (parameters_of(url) for each, url in urls.items() if each in positions_with_link)
+        saved = chain(await self.campaigns.recent(self.principal), existing)
+        return await asyncio.to_thread(find_replacements, urls.values(), saved)
 
     async def _read_rows(self, table: LinkTable) -> tuple[dict[int, NewLink], Errors]:
         """Return the links of the valid rows by position, and the errors of the others."""

@@ -19,18 +19,21 @@ from urlshortener.web.dashboard.imports.columns import COLUMNS
 from urlshortener.web.dashboard.imports.importer import Findings, Importer, errors_to_correct
 from urlshortener.web.dashboard.imports.preview import show_preview
 from urlshortener.web.dashboard.imports.result_page import result_url
+from urlshortener.web.dashboard.imports.spellings import apply_replacements
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import ADVICE, MAX_ADDED_TAGS_LENGTH, PART_ROWS, LinkTable
 from urlshortener.web.dashboard.links.list_undo import find_undo
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, ListView
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
+from urlshortener.web.dashboard.utm_parameters import Campaigns
 from urlshortener.web.problems import BodyTooLarge
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_TABLE_BYTES = 4 * 1024 * 1024
 _MAX_BYTES = _MAX_TABLE_BYTES + 768 * 1024  # the form that the page sends back is larger than the table
 _TOO_LARGE = Message("The table is larger than 4 MiB. %(advice)s", advice=ADVICE)
-_PREVIEW_BUTTONS = {"check", "preview_targets", "remove", "remove_repeated"}
+# Buttons and checkboxes that show the preview again, without saving anything.
+_PREVIEW_FIELDS = {"check", "preview_targets", "remove", "remove_repeated", "replace"}
 _RETRY_SECONDS = 5
 
 
@@ -41,8 +44,9 @@ class ImportPages:
     user has chosen to create only the valid links, rows with errors are collected instead, and shown at the end.
     """
 
-    def __init__(self, links: LinkService, public_url: PublicUrl) -> None:
+    def __init__(self, links: LinkService, campaigns: Campaigns, public_url: PublicUrl) -> None:
         self._links = links
+        self._campaigns = campaigns
         self._public_url = public_url
 
     async def show_form(self, request: Request, principal: Principal) -> Response:
@@ -59,7 +63,7 @@ class ImportPages:
             return await _form(error=_TOO_LARGE)
         own_hosts = self._public_url.own_hosts(request.scope)
         count_new_links = partial(request.app.state.limits.count_new_links, request.scope, principal)
-        importer = Importer(self._links, principal, own_hosts, reader_zone(request), count_new_links)
+        importer = Importer(self._links, self._campaigns, principal, own_hosts, reader_zone(request), count_new_links)
         texts = {name: content for name, content in fields if name not in COLUMNS}
         if "id" in texts:
             return await _submit_checked(request, importer, fields, texts)
@@ -88,10 +92,12 @@ async def _submit_checked(
 ) -> Response:
     """Create the links of a table that was checked, check it again, update links, or return to its text."""
     table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
+    if "replace" in texts:
+        table = await asyncio.to_thread(apply_replacements, table, texts["replace"])
     state = ImportState.parse(_decode(texts["id"]))
-    wants_preview = table.is_reassigned or bool(texts.keys() & _PREVIEW_BUTTONS)
-    shows_unused = table.unused and (wants_preview or "back" in texts)
-    if not (state.done or state.existing or shows_unused or any(map(any, table.rows))):
+    wants_preview = table.is_reassigned or bool(texts.keys() & _PREVIEW_FIELDS)
+    has_cells_to_show = (table.unused or table.left_out) and (wants_preview or "back" in texts)
+    if not (state.done or state.existing or has_cells_to_show or any(map(any, table.rows))):
         raise InvalidBody(Message("The table is empty."))
     if "back" in texts:
         return await _edit_as_text(importer, table)
@@ -103,7 +109,8 @@ async def _submit_checked(
             table = await asyncio.to_thread(lambda: table.without(table.repeated_rows))
         if wants_preview:
             findings = await importer.inspect(table, state, await importer.check(table))
-            return await show_preview(table, state, findings, wants_targets="preview_targets" in texts)
+            wants_targets = "preview_targets" in texts or "targets" in texts
+            return await show_preview(table, state, findings, wants_targets=wants_targets, replaced="replace" in texts)
         if "titles" in texts or "targets" in texts:
             return await _update_links(importer, table, state, texts)
         checksums_to_skip = _words(texts.get("finish", b""))
@@ -122,8 +129,13 @@ async def _edit_as_text(importer: Importer, table: LinkTable) -> Response:
         is_suggested = table.added_tags == await importer.suggest_tag(table)
     except Unavailable:
         is_suggested = False
-    text = await asyncio.to_thread(lambda: table.text)
-    return await _form(text, added_tags=None if is_suggested else table.added_tags, is_editing=True)
+    text = await asyncio.to_thread(lambda: table.with_left_out_cells().text)
+    return await _form(
+        text,
+        added_tags=None if is_suggested else table.added_tags,
+        is_editing=True,
+        had_left_out_rows=bool(table.left_out),
+    )
 
 
 async def _update_links(
@@ -193,7 +205,12 @@ async def _submit_part(
 
 
 async def _form(
-    text: str = "", error: str = "", *, added_tags: str | None = None, is_editing: bool = False
+    text: str = "",
+    error: str = "",
+    *,
+    added_tags: str | None = None,
+    is_editing: bool = False,
+    had_left_out_rows: bool = False,
 ) -> Response:
     return await render(
         "import.html",
@@ -201,6 +218,7 @@ async def _form(
         error=error,
         added_tags=added_tags,
         is_editing=is_editing,
+        had_left_out_rows=had_left_out_rows,
         max_bytes=_MAX_TABLE_BYTES,
         advice=ADVICE,
     )

@@ -11,6 +11,7 @@ from urlshortener.web.dashboard.change_descriptions import describe_url_change
 from urlshortener.web.dashboard.imports.columns import COLUMNS
 from urlshortener.web.dashboard.imports.importer import Findings
 from urlshortener.web.dashboard.imports.result_page import result_url
+from urlshortener.web.dashboard.imports.spellings import MAX_REPLACEMENTS, format_replacements
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import MAX_ADDED_TAGS_LENGTH, PART_ROWS, LinkTable
 from urlshortener.web.dashboard.imports.updates import MAX_UPDATES, Update, UpdateResult
@@ -29,13 +30,14 @@ async def show_preview(
     undo_url: str = "",
     nothing_created: bool = False,
     wants_targets: bool = False,
+    replaced: bool = False,
 ) -> Response:
     """Show the first part of a table.
 
     `problem` says why the table could not be checked. `updated` has the name of the button that has just updated links,
     and the result. `undo_url` opens a page that can undo this update. `nothing_created` means that the user has tried
     to create the links, but none were created. With `wants_targets`, the new targets are previewed even if the table
-    also has other rows.
+    also has other rows. `replaced` means that UTM values have just been replaced.
     """
     count = await asyncio.to_thread(sum, map(any, table.rows))
     new_count = count - len(findings.existing)
@@ -43,11 +45,11 @@ async def show_preview(
     previews_targets = wants_targets or (not needs_attention and _only_changes_targets(new_count, findings))
     return await render(
         "import_table.html",
-        table=table.first_part(),
+        table=table.first_part().with_left_out_cells(),
         rest=await asyncio.to_thread(table.pack, PART_ROWS) if len(table.rows) > PART_ROWS else "",
         row_numbers=table.numbers,
         repeated=await asyncio.to_thread(lambda: table.repeated_rows),
-        filled_columns=await asyncio.to_thread(lambda: table.filled_columns),
+        filled_columns=await asyncio.to_thread(lambda: table.with_left_out_cells().filled_columns),
         count=count,
         new_count=new_count,
         state=state,
@@ -56,6 +58,10 @@ async def show_preview(
         conflicts=findings.errors.conflicts,
         existing=findings.existing,
         duplicates=findings.duplicates,
+        replaced=replaced,
+        replacements=findings.replacements,
+        replacements_field=format_replacements(findings.replacements),
+        max_replacements=MAX_REPLACEMENTS,
         new_titles=findings.new_titles,
         new_targets=findings.new_targets,
         **_target_preview(findings.new_targets if previews_targets else {}),

@@ -61,6 +61,8 @@ class LinkTable:
     warnings: Sequence[str] = ()
     added_tags: str = ""  # separated by commas; added to every link
     is_reassigned: bool = False  # whether the form has just moved or replaced a column
+    # The original cells of left-out rows, by row number. `rows` and `unused` have empty cells in their place.
+    left_out: Mapping[int, Sequence[str]] = dataclasses.field(default_factory=dict)
 
     @classmethod
     def read(cls, content: bytes) -> "LinkTable":
@@ -96,9 +98,6 @@ class LinkTable:
         lengths = {*map(len, cells.values()), *(len(column) - 1 for column in unknown)}
         if "url" not in cells or len(lengths) > 1 or len(cells["url"]) > MAX_ROWS or len(unknown) > MAX_COLUMNS:
             raise InvalidBody(Message("The form is not complete."))
-        if left_out := set(form["leave_out"]):
-            cells = {name: _cleared(column, left_out) for name, column in cells.items()}
-            unknown = [[name, *_cleared(column, left_out)] for name, *column in unknown]
         unused, is_reassigned = _assign_columns(cells, unknown, form)
         columns = [name for name in COLUMNS if name in cells]
         rows = list(zip(*(cells[name] for name in columns), strict=True))
@@ -108,7 +107,31 @@ class LinkTable:
         tags = "".join(form["added_tags"])
         if len(tags) > MAX_ADDED_TAGS_LENGTH:
             raise InvalidBody(Message("The tags must have at most %(max)s characters.", max=MAX_ADDED_TAGS_LENGTH))
-        return cls(columns, rows, numbers, unused, added_tags=tags, is_reassigned=is_reassigned)
+        table = cls(columns, rows, numbers, unused, added_tags=tags, is_reassigned=is_reassigned)
+        return table._leave_out(set(form["leave_out"]))
+
+    def _leave_out(self, positions: Container[str]) -> "LinkTable":
+        left_out = {
+            number: [*self.rows[position], *(column[position + 1] for column in self.unused)]
+            for position, number in enumerate(self.numbers[:PART_ROWS])
+            if str(position) in positions
+        }
+        empty = {number: [""] * len(cells) for number, cells in left_out.items()}
+        return dataclasses.replace(self._with_cells(empty), left_out=left_out)
+
+    def with_left_out_cells(self) -> "LinkTable":
+        """Return the table as the page shows it, so that the user can include a row again."""
+        return self._with_cells(self.left_out)
+
+    def _with_cells(self, by_number: Mapping[int, Sequence[str]]) -> "LinkTable":
+        """Replace the cells of some rows, including the unused ones."""
+        rows, unused, width = list(self.rows), [list(column) for column in self.unused], len(self.columns)
+        for position, number in enumerate(self.numbers[:PART_ROWS]):
+            if cells := by_number.get(number):
+                rows[position] = cells[:width]
+                for column, cell in zip(unused, cells[width:], strict=True):
+                    column[position + 1] = cell
+        return dataclasses.replace(self, rows=rows, unused=unused)
 
     @property
     def text(self) -> str:
@@ -150,9 +173,9 @@ class LinkTable:
 
     @property
     def untagged_campaign(self) -> str:
-        """The value of the column `utm_campaign`, if it is the same in all rows and no row has tags."""
+        """The campaign in lower case, if all rows have the same one (ignoring case) and none has tags."""
         cells = dict(zip(self.columns, zip(*self.rows, strict=True), strict=True))
-        campaigns = set(cells.get("utm_campaign", ()))
+        campaigns = set(map(str.lower, cells.get("utm_campaign", ())))
         return campaigns.pop() if len(campaigns) == 1 and not any(cells.get("tags", ())) else ""
 
     @property
@@ -242,11 +265,6 @@ def _read_column(text: str) -> Sequence[str]:
         return next(csv.reader([text]))
     except csv.Error:
         return []
-
-
-def _cleared(column: Sequence[str], positions: Container[str]) -> list[str]:
-    """Return a column in which the cells at these positions are empty."""
-    return ["" if str(position) in positions else cell for position, cell in enumerate(column)]
 
 
 def _assign_columns(

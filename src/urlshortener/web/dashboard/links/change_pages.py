@@ -1,21 +1,17 @@
 """The pages on which people change or delete many links, and restore or erase deleted ones."""
 
 import dataclasses
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from functools import partial
-from typing import Any
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.analytics.time_series import parse_zone
 from urlshortener.errors import InvalidBody, InvalidRequest
 from urlshortener.links.bulk_change import BulkChange, ChangedLinks
-from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, DISABLED, LinkFilter
 from urlshortener.links.service import LinkService
@@ -25,11 +21,19 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard import COMPARE, DOWNLOAD, HOME, QR_CODES, TAGS
 from urlshortener.web.dashboard.clicks.comparison_page import MAX_COMPARED_LINKS, TOO_MANY_LINKS
 from urlshortener.web.dashboard.clicks.view import ALL_TIME, PERIODS, View
-from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields
-from urlshortener.web.dashboard.link_form import error_message, read_end, with_scheme
+from urlshortener.web.dashboard.forms import parse_count, read_fields
+from urlshortener.web.dashboard.link_form import error_message
+from urlshortener.web.dashboard.links.change_form import (
+    EXPIRY_ACTIONS,
+    TAG_ACTIONS,
+    FailedChange,
+    expiry_action,
+    read_change,
+)
+from urlshortener.web.dashboard.links.change_messages import ACTIONS, OPPOSITES
 from urlshortener.web.dashboard.links.list_undo import Undo, apply_undo, find_undo
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, ListView
-from urlshortener.web.dashboard.links.target_form import is_confirmed, read_target_change, show_target_form
+from urlshortener.web.dashboard.links.target_form import is_confirmed, show_target_form
 from urlshortener.web.dashboard.render import (
     count_links,
     is_scripted,
@@ -44,8 +48,6 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
 _MAX_EXAMPLES = 3  # the links that a confirmation names
-_TAG_ACTIONS = {"rename_tag", "delete_tag"}
-_EXPIRY_ACTIONS = {"set_end", "set_expired_url", "set_expiry"}  # the date, the target after expiry, or both
 _FIELDS_OF_A_STEP = (
     "action",
     "tag",
@@ -60,106 +62,8 @@ _FIELDS_OF_A_STEP = (
     "tag_page_query",
 )
 
-# The actions for many links, and the message that the list shows after each.
-_ACTIONS = {
-    "add_tag": (Message("Add the tag “%(tag)s” to %(links)s"), Message("Added the tag to %(links)s.")),
-    "remove_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Removed the tag from %(links)s.")),
-    "rename_tag": (Message("Rename the tag “%(old_tag)s” to “%(tag)s”"), Message("Renamed the tag on %(links)s.")),
-    "delete_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Deleted the tag from %(links)s.")),
-    "set_target": (Message("Change the target of %(links)s"), Message("Changed the target of %(links)s.")),
-    "set_end": (
-        Message("Set the expiry date of %(links)s to %(end)s"),
-        Message("Changed the expiry date of %(links)s."),
-    ),
-    "remove_end": (
-        Message("Remove the expiry date from %(links)s"),
-        Message("Removed the expiry date from %(links)s."),
-    ),
-    "set_expired_url": (
-        Message("Redirect %(links)s to %(expired_url)s after expiry"),
-        Message("Changed “Target after expiry” for %(links)s."),
-    ),
-    "set_expiry": (
-        Message("Set the expiry date of %(links)s to %(end)s, and redirect to %(expired_url)s after that date"),
-        Message("Changed the expiry date and “Target after expiry” for %(links)s."),
-    ),
-    "remove_expired_url": (
-        Message("Remove the target after expiry from %(links)s"),
-        Message("Removed the target after expiry from %(links)s."),
-    ),
-    "enable": (Message("Enable %(links)s"), Message("Enabled %(links)s.")),
-    "disable": (Message("Disable %(links)s"), Message("Disabled %(links)s.")),
-    "delete": (Message("Delete %(links)s"), Message("Deleted %(links)s.")),
-    "restore": (Message("Restore %(links)s"), Message("Restored %(links)s.")),
-    "erase": ("", Message("Erased %(links)s permanently.")),
-}
-_UNDO_RESULTS = {
-    "undo": Message("Undid the change to %(links)s."),
-    "undo_partly_failed": Message("Undid the change, except for %(links)s."),
-    "undo_incomplete": Message("Undid only a part of the change to %(links)s. Check its settings."),
-    "undo_failed": Message("Could not undo the change to %(links)s."),
-}
-# After these actions have been undone, the list reports the opposite action.
-_OPPOSITES = {"add_tag": "remove_tag", "remove_tag": "add_tag", "enable": "disable", "disable": "enable"}
-_RESULTS = {action: result for action, (_, result) in _ACTIONS.items()} | _UNDO_RESULTS
-_ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
-_RESTORED_AS_DISABLED = Message("Links to blocked domains are restored as disabled.")
-
-
-def message_of(action: str, count: str, codes: Collection[str], tag: str = "") -> str:
-    """Return the message that confirms a change, or an empty string if the action or the count is invalid.
-
-    The message names the links if `codes` has as many as were changed. Otherwise, it has their number.
-    `tag` is the tag that was added, if it is known.
-    """
-    if action not in _RESULTS or not COUNT.fullmatch(count):
-        return ""
-    if not int(count):
-        return translate(Message("No links were changed."))
-    names = ", ".join(f"/{code}" for code in sorted(codes) if len(codes) == int(count))
-    message = _ADDED_TAG if tag and action == "add_tag" else _RESULTS[action]
-    return translate(message, links=names or count_links(int(count)), tag=tag)
-
-
-def with_restore_note(message: str, service: LinkService, restored: Iterable[Link]) -> str:
-    """Append a note if some of the restored links stay disabled."""
-    if message and any(map(service.blocked_domains_of, restored)):
-        return f"{message} {translate(_RESTORED_AS_DISABLED)}"
-    return message
-
-
-def tag_message(query: QueryParams) -> str:
-    """Return the message that confirms that a tag was renamed or deleted, or an empty string."""
-    return message_of(query["done"], query.get("count", ""), ()) if query.get("done") in _TAG_ACTIONS else ""
-
-
-def is_large_change(query: QueryParams) -> bool:
-    """Whether the list confirms a change of too many links for "Undo". Admins can undo it on the page "Activity"."""
-    action, count = query.get("done", ""), query.get("count", "")
-    can_be_undone = action in _ACTIONS.keys() - {"erase", *_TAG_ACTIONS}
-    return can_be_undone and bool(COUNT.fullmatch(count)) and int(count) > LINKS_ON_A_PAGE
-
-
 _PAGES = {"print": QR_CODES, "download": DOWNLOAD}
 """Actions that open another page for the selected links."""
-
-
-@dataclass(frozen=True, slots=True)
-class FailedChange:
-    """The error of a form in the list, and what was typed. Without an error, all fields are empty."""
-
-    message: str = ""  # for the form that changes the selected links
-    codes: Sequence[str] = ()
-    fields: Mapping[str, str] = field(default_factory=dict)
-    tag_message: str = ""  # for the form that renames a tag
-    tag: str = ""
-    tag_page_query: str = ""  # the query of the page of the tag, if the change began there
-
-    @classmethod
-    def from_form(cls, message: str, form: Mapping[str, str], codes: Sequence[str]) -> "FailedChange":
-        if form.get("action") in _TAG_ACTIONS:
-            return cls(tag_message=message, tag=form.get("tag", ""), tag_page_query=form.get("tag_page_query", ""))
-        return cls(message, codes, form)
 
 
 class ChangePages:
@@ -210,8 +114,8 @@ class ChangePages:
             form = {**form, "tag": normalise_tag(form.get("tag", ""))}
             if form["tag"] == normalise_tag(view.tag):
                 return redirect(_back_url(view, form))
-        if form.get("action") in _EXPIRY_ACTIONS:
-            form = {**form, "action": _expiry_action(form)}
+        if form.get("action") in EXPIRY_ACTIONS:
+            form = {**form, "action": expiry_action(form)}
         if form.get("action") in _PAGES:
             return redirect(view.url_of(_PAGES[form["action"]], **({"code": codes} if codes else {})))
         if form.get("action") == "compare":
@@ -250,7 +154,7 @@ class ChangePages:
     async def _apply(
         self, principal: Principal, view: ListView, form: Mapping[str, str], codes: Sequence[str], own_hosts: OwnHosts
     ) -> Response:
-        change = _read_change(form, view)
+        change = read_change(form, view)
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
         changed = await self._links.change_many(principal, codes, change, own_hosts)
@@ -278,7 +182,7 @@ class ChangePages:
         if failed:
             result = "undo_failed" if len(failed) == len(undo.versions) else "undo_partly_failed"
         else:
-            result = _OPPOSITES.get(undo.action, "undo")
+            result = OPPOSITES.get(undo.action, "undo")
         codes = failed or list(undo.versions)
         return redirect(self._view(request).url_of(HOME, done=result, count=len(codes), changed=codes))
 
@@ -296,7 +200,7 @@ class ChangePages:
     ) -> Response:
         """Ask for confirmation. Then change up to 1,000 links with each request, and show the progress in between."""
         view = dataclasses.replace(view, after="")
-        if form["action"] in _TAG_ACTIONS:  # these change the tag on all its links, not only on those that are shown
+        if form["action"] in TAG_ACTIONS:  # these change the tag on all its links, not only on those that are shown
             view = ListView(tag=view.tag)
         if form["action"] == "delete_tag":  # the form may contain a new name for the tag
             form = {**form, "tag": view.tag}
@@ -311,7 +215,7 @@ class ChangePages:
         with _reporting_earlier_changes(count):
             changed = await self._links.change_many(principal, selection, change, own_hosts, after)
         count += changed.count
-        if changed.next is None and form["action"] in _TAG_ACTIONS:
+        if changed.next is None and form["action"] in TAG_ACTIONS:
             return await self._finish_tag(principal, view, form, count)
         if changed.next is None and 0 < count == changed.count <= LINKS_ON_A_PAGE:
             codes = [link.code for link in changed.links]
@@ -373,56 +277,9 @@ def _reporting_earlier_changes(count: int) -> Iterator[None]:
         raise InvalidBody(detail) from None
 
 
-def _read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
-    """Return the change that a form describes. Raises InvalidBody."""
-    action = form.get("action", "")
-    tags = tuple(split_tags(form.get("tag", "")))
-    if action in ("add_tag", "remove_tag") and not tags:
-        raise InvalidBody(Message("Type a tag first."), "tag")
-    if action == "set_target":
-        return read_target_change(form)
-    if action in _EXPIRY_ACTIONS:
-        return _read_expiry(form)
-    changes = {
-        "add_tag": BulkChange(add_tags=tags),
-        # An existing tag may contain a Japanese comma, and its parts may be other tags.
-        "remove_tag": BulkChange(remove_tags=tuple(filter(str.strip, form.get("tag", "").split(",")))),
-        "rename_tag": BulkChange(add_tags=(form.get("tag", ""),), remove_tags=(view.tag,)),
-        "delete_tag": BulkChange(remove_tags=(view.tag,)),
-        "remove_end": BulkChange(expires_at=None),
-        "remove_expired_url": BulkChange(expired_url=None),
-        "enable": BulkChange(enabled=True),
-        "disable": BulkChange(enabled=False),
-        "delete": BulkChange(delete=True),
-        "restore": BulkChange(restore=True),
-    }
-    if action not in changes:
-        raise InvalidBody(Message("Press the button for the change that you want."))
-    return changes[action]
-
-
-def _expiry_action(form: Mapping[str, str]) -> str:
-    """Return the action that saves only the expiry fields that are filled in. Raises InvalidBody if both are empty."""
-    if not form.get("end") and not form.get("expired_url"):
-        raise InvalidBody(Message("Enter a date or a URL first."))
-    if not form.get("expired_url"):
-        return "set_end"
-    return "set_expiry" if form.get("end") else "set_expired_url"
-
-
-def _read_expiry(form: Mapping[str, str]) -> BulkChange:
-    """Return a change that sets the expiry date, the target after expiry, or both. Raises InvalidBody."""
-    values: dict[str, Any] = {}
-    if form["action"] != "set_expired_url":
-        values["expires_at"] = read_end(form.get("end", ""), parse_zone(form.get("zone", "UTC")))
-    if form["action"] != "set_end":
-        values["expired_url"] = with_scheme(form.get("expired_url", ""))
-    return BulkChange(**values)
-
-
 def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
     """Return the filter of a view, without the links that were created after the user was asked to confirm."""
-    if form["action"] in _TAG_ACTIONS:  # no link may keep the old tag
+    if form["action"] in TAG_ACTIONS:  # no link may keep the old tag
         return view.selection
     if view.selection == ALL:  # LinkService must still refuse to change all links
         return ALL
@@ -436,7 +293,7 @@ def _without_new_links(view: ListView, form: Mapping[str, str]) -> LinkFilter:
 def _title(view: ListView, form: Mapping[str, str], total: int) -> str:
     """Describe the change in the reader's language."""
     names = {"end": _day(form.get("end", "")), "old_tag": view.tag, "links": count_links(total)}
-    return translate(_ACTIONS[form["action"]][0], **_next_step_fields(form, total) | names)
+    return translate(ACTIONS[form["action"]][0], **_next_step_fields(form, total) | names)
 
 
 def _next_step_fields(form: Mapping[str, str], total: int) -> dict[str, str]:

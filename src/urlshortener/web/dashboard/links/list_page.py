@@ -44,7 +44,8 @@ from urlshortener.web.dashboard.link_form import (
     target_of,
     with_typed_tag,
 )
-from urlshortener.web.dashboard.links.change_pages import FailedChange, is_large_change, message_of, with_restore_note
+from urlshortener.web.dashboard.links.change_form import FailedChange
+from urlshortener.web.dashboard.links.change_messages import is_large_change, message_of, with_restore_note
 from urlshortener.web.dashboard.links.list_undo import Undo
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, SORTS, STATES, ListView, common_tags
 from urlshortener.web.dashboard.links.list_view import PERIODS as LIST_PERIODS
@@ -89,6 +90,7 @@ class ListPages:
         self,
         links: LinkService,
         analytics: AnalyticsService,
+        campaigns: Campaigns,
         public_url: PublicUrl,
         now: Callable[[], datetime],
     ) -> None:
@@ -96,7 +98,7 @@ class ListPages:
         self._analytics = analytics
         self._public_url = public_url
         self._now = now
-        self._campaigns = Campaigns(links, now)
+        self._campaigns = campaigns
 
     async def show_all(self, request: Request, principal: Principal) -> Response:
         """Show a form to create a link, and the links that match the filters in the URL.

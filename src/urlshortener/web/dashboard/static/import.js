@@ -4,13 +4,15 @@
 const styles = document.querySelector("body link[rel=stylesheet]");
 if (styles) document.head.append(styles.cloneNode());
 
-// Choosing a column updates the preview of an import, except by keyboard: each arrow key would send a request.
+// Replacing UTM values updates the preview of an import. So does choosing a column, except by keyboard: each arrow key
+// would send a request.
 let isChoosingByKeyboard = false;
 for (const name of ["keydown", "pointerdown"]) {
   document.addEventListener(name, () => { isChoosingByKeyboard = name === "keydown"; });
 }
 document.addEventListener("change", ({ target }) => {
-  if (target.matches("[name^=column-]") && !isChoosingByKeyboard) document.querySelector("[name=check]").click();
+  const isChosen = target.matches("[name^=column-]") && !isChoosingByKeyboard;
+  if (isChosen || target.matches("[name=replace]")) document.querySelector("[name=check]").click();
 });
 
 // The table of an import keeps its position while it is corrected. The page after it begins at the top.
@@ -39,7 +41,9 @@ document.addEventListener("input", ({ target }) => {
   for (const name of ["aria-invalid", "aria-describedby"]) target.removeAttribute(name);
   target.nextElementSibling.style.visibility = "hidden"; // without moving the next rows
   if (document.querySelector(".cells [aria-invalid]")) return;
-  for (const outdated of document.querySelectorAll("#errors, #error-count, [name=valid], [name=finish]")) outdated.style.visibility = "hidden";
+  for (const outdated of document.querySelectorAll("#errors, #error-count, [name=valid], [name=finish], [name=preview_targets]")) {
+    outdated.style.visibility = "hidden";
+  }
 });
 
 // The button in an error message enters the suggested code.
