@@ -107,7 +107,8 @@ def test_the_settings_show_the_target_that_will_be_saved(
         page.get_by_label("Campaign medium").fill("print")
         expect(page.get_by_text("The short link will lead to")).to_have_text(f"The short link will lead to {target}")
         page.get_by_role("button", name="Save").click()
-        expect(page.locator(".link-header .target")).to_have_text(f"leads to {target}")
+        expect(page.locator(".link-header .utm")).to_contain_text("print")
+    assert httpx.get(f"{system.shortener}/{code}", timeout=5).headers["Location"] == target
 
 
 def test_the_browser_asks_before_unsaved_input_is_discarded(chromium: Browser, system: System) -> None:
@@ -510,7 +511,9 @@ def test_the_link_to_the_backup_command_opens_its_section(chromium: Browser, sys
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/import")
         page.get_by_role("link", name="Show the command").click()
-        expect(page.get_by_text("To save all data, replace")).to_be_in_viewport()
+        uses_sqlite = len(system.processes) == 1
+        advice = "urlshortener backup" if uses_sqlite else "use the tools of PostgreSQL and Redis"
+        expect(page.locator("#backup ~ p", has_text=advice)).to_be_in_viewport()
 
 
 def test_numbers_move_in_the_time_zone_of_the_reader(chromium: Browser, system: System) -> None:

@@ -76,13 +76,13 @@ def test_a_person_finds_out_where_clicks_come_from(chromium: Browser, system: Sy
         browsers = page.get_by_role("table", name="Browser")
         expect(browsers.get_by_role("row", name="Chrome")).to_contain_text("2", timeout=20_000)
         browsers.get_by_role("link", name="Chrome").click()
-        expect(page.get_by_role("link", name="Remove the filter Chrome")).to_be_visible()
+        expect(page.get_by_role("link", name="Remove the filter Browser: Chrome")).to_be_visible()
         expect(clicks_by_people(page)).to_have_text("2")
         page.get_by_role("link", name="Why is it this number?").click()
         expect(page.get_by_text("Counting is up to date")).to_be_in_viewport()
         expect(clicks_by_people(page)).to_be_in_viewport()
         page.reload()  # the address contains all of this
-        expect(page.get_by_role("link", name="Remove the filter Chrome")).to_be_visible()
+        expect(page.get_by_role("link", name="Remove the filter Browser: Chrome")).to_be_visible()
         page.get_by_text("Download", exact=True).click()
         with page.expect_download() as download:
             page.get_by_role("link", name="Browser", exact=True).click()

@@ -85,7 +85,7 @@ def test_an_earlier_target_is_restored_only_when_it_is_saved(chromium: Browser, 
         page.get_by_role("link", name="History").click()
         restore.click()
         page.get_by_role("button", name="Save").click()
-        expect(page.get_by_text("leads to https://old.example/", exact=True)).to_be_visible()
+        expect(page.get_by_text("leads to old.example/", exact=True)).to_be_visible()
         field.fill("https://typo.example/")
         page.once("dialog", lambda question: question.accept())
         page.get_by_role("link", name="Undo the target change").click()

@@ -176,6 +176,22 @@ async def test_a_shared_target_can_be_edited_instead_of_typed_again(browser: htt
     assert "Current target" not in text_of(await change(browser, action="set_target", code=codes))
 
 
+async def test_the_form_offers_a_search_for_other_links_to_the_old_page(browser: httpx.AsyncClient) -> None:
+    targets = {
+        "ant": "https://www.old.example/page/?utm_source=a#top",
+        "bee": "https://old.example/page#end",
+        "cat": "http://old.example/page",
+        "dog": "https://old.example/other",
+    }
+    for code, url in targets.items():
+        await shorten(browser, url, code=code)
+    form = await change(browser, action="set_target", code=["ant", "bee"])
+    [search] = re.findall('href="([^"]+)">Search for similar targets', form.text)
+    found = (await browser.get(search)).text
+    assert [code for code in targets if f"/ui/links/{code}" in found] == ["ant", "bee", "cat"]
+    assert "similar targets" not in (await change(browser, action="set_target", code=["ant", "dog"])).text
+
+
 async def test_the_previous_target_has_the_utm_parameters_that_all_links_shared(
     browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -194,6 +194,17 @@ async def test_trends_of_sources_are_not_offered_if_they_could_leave_out_links(
     assert ("Show the trend of each link" if count == 2 else "Show the trends of these 10 links") in text
 
 
+async def test_sources_with_one_link_each_have_no_table_of_trends(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_source=mail": 2, "utm_source=radio": 1})
+    await create_last_weeks_clicks(stats, clock, 1, 1)
+    page = await browser.get("/ui/tags/sale?period=7d")
+    assert "#by-source" not in page.text
+    text = text_of(await browser.get(follow(page, "Show the trend of each source")))
+    assert "radio" in text and "Campaign source" not in text
+
+
 async def test_a_single_source_has_no_table_of_trends(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
 ) -> None:
@@ -202,3 +213,8 @@ async def test_a_single_source_has_no_table_of_trends(
     page = await browser.get("/ui/tags/sale?period=7d")
     assert "Show the trend of each source" not in text_of(page)
     assert "Campaign source" not in text_of(await browser.get(follow(page, "Show the trend of each link")))
+
+
+async def test_a_tag_in_the_url_of_all_clicks_opens_the_page_of_this_tag(browser: httpx.AsyncClient) -> None:
+    assert (await browser.get("/ui/clicks?tag=A/b&period=7d")).headers["Location"] == "/ui/tags/a%2Fb?period=7d"
+    assert (await browser.get("/ui/clicks?tag=")).status_code == 200

@@ -213,7 +213,7 @@ async def test_the_old_target_is_offered_right_after_it_was_replaced(browser: ht
 async def test_a_link_leads_to_the_links_of_other_channels(browser: httpx.AsyncClient) -> None:
     for code, page in (("poster", "sale"), ("flyer", "sale"), ("mail", "jobs")):
         await shorten(browser, f"https://example.com/{page}?utm_source={code}", code=code)
-    url = httpx.URL(follow(await browser.get("/ui/links/poster"), "Other links to this page, with any parameters"))
+    url = httpx.URL(follow(await browser.get("/ui/links/poster"), "Search for similar targets"))
     assert {*await found(browser, **url.params)} == {"poster", "flyer"}
 
 
@@ -228,9 +228,9 @@ async def test_other_links_to_a_replaced_page_can_be_found(browser: httpx.AsyncC
     for code in ("cat", "dog"):
         await shorten(browser, f"https://example.com/old?utm_source={code}", code=code)
     saved = await browser.get((await save(browser, "cat", url="https://example.com/old-2")).headers["Location"])
-    assert "dog" in await found(browser, **httpx.URL(follow(saved, "Find other links to the old page")).params)
+    assert "dog" in await found(browser, **httpx.URL(follow(saved, "Search for targets like the old one")).params)
     saved = await browser.get((await save(browser, "dog", url="https://example.com/new")).headers["Location"])
-    assert await found(browser, **httpx.URL(follow(saved, "Find other links to the old page")).params) == ["cat"]
+    assert await found(browser, **httpx.URL(follow(saved, "Search for targets like the old one")).params) == ["cat"]
 
 
 async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(

@@ -9,10 +9,12 @@ import pytest
 
 from tests.web.conftest import Clock, access_event
 from tests.web.dashboard import pages
-from tests.web.dashboard.pages import figures, shorten, text_of
+from tests.web.dashboard.pages import figures, shorten, sign_in, text_of
 from tests.web.qr_reader import read_png, read_svg
+from urlshortener.accounts.people import People
 from urlshortener.analytics.service import AnalyticsService, Series
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
+from urlshortener.principal import Role
 
 GERMAN, LOCAL = "84.200.1.0", "127.0.0.0"
 
@@ -33,6 +35,24 @@ async def test_the_page_of_a_link_shows_its_clicks(
     assert "Total clicks 3 " in text_of(await browser.get("/ui"))
     await stats.record([access_event("cat", number, clock.at) for number in range(3, 6)])
     assert re.search(r'class="dot" d="M[\d.]+ 0h.001"', (await browser.get("/ui/links/cat")).text), "a line"
+
+
+async def test_the_target_is_shortened_only_on_the_screens_of_editors(
+    browser: httpx.AsyncClient, people: People
+) -> None:
+    url = "https://www.example.com/sale?utm_source=mail&utm_campaign=sale"
+    await shorten(browser, url, code="cat")
+    page = await browser.get("/ui/links/cat")
+    assert f"leads to example.com/sale mail, sale leads to {url}" in text_of(page)
+    assert 'class="printed">leads to https://' in page.text
+    await sign_in(browser, people, Role.VIEWER)
+    page = await browser.get("/ui/links/cat")
+    assert "<span>leads to https://" in page.text and re.findall(r"leads to (\S+)", text_of(page)) == [url]
+
+
+async def test_the_header_has_repeated_utm_values_and_no_invisible_characters(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/x?utm_source=a&utm_source=b&utm_term=%E2%80%AEevil", code="cat")
+    assert "leads to example.com/x a, b, %E2%80%AEevil " in text_of(await browser.get("/ui/links/cat"))
 
 
 async def test_bots_are_counted_apart(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
@@ -68,7 +88,7 @@ async def test_a_value_in_a_breakdown_links_to_the_graph_of_its_clicks(
     filtered = await browser.get(page.url.join(address[1].replace("&amp;", "&")))
     assert figures(filtered)["Clicks by people"] == "2"
     assert "Oct 25 – Nov 23, 2026" in text_of(filtered)
-    assert 'href="/ui/links/cat?period=30d" aria-label="Remove the filter Germany"' in filtered.text
+    assert 'href="/ui/links/cat?period=30d" aria-label="Remove the filter Country: Germany"' in filtered.text
 
 
 @pytest.fixture

@@ -341,6 +341,12 @@ async def test_a_view_that_a_change_has_emptied_does_not_report_a_failed_search(
     assert "No links are left in this view." in text_of(await browser.get(restored.headers["Location"]))
 
 
+async def test_a_view_that_a_change_has_emptied_leads_to_the_changed_links(browser: httpx.AsyncClient) -> None:
+    disabled = await change(browser, "/ui/change?state=active&q=dog", action="disable", code="dog")
+    text = text_of(await browser.get(disabled.headers["Location"]))
+    assert "No links are left in this view. Search all links Show the changed links" in text
+
+
 async def test_a_search_for_the_code_of_a_deleted_link_leads_to_who_deleted_it(browser: httpx.AsyncClient) -> None:
     assert "has been deleted" not in text_of(await browser.get("/ui?q=dog&state=disabled"))
     await change(browser, action="delete", code="dog")

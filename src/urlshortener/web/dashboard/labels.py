@@ -108,12 +108,15 @@ def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[s
     Values that are already shown as a tag or in the path are left out, except the source: tags may be cut off.
     """
     url = _USUAL_PREFIX.sub("", url)
-    utm = raw_utm_parameters(url)
-    address = readable_url(replace_parameters(url, utm, ()))
-    parameters = (part.partition("=") for parts in utm.values() for part in parts)
-    values = [(name, _readable_value(value)) for name, _, value in parameters if value]
+    address = readable_url(replace_parameters(url, raw_utm_parameters(url), ()))
     shown = {*shown_tags, *address.partition("?")[0].split("/")}
-    return address, [value for name, value in values if name == "utm_source" or value not in shown]
+    return address, [value for name, value in utm_values(url) if name == "utm_source" or value not in shown]
+
+
+def utm_values(url: str) -> Sequence[tuple[str, str]]:
+    """Return the name and the readable value of each UTM parameter. Invisible characters stay encoded."""
+    parameters = (part.partition("=") for parts in raw_utm_parameters(url).values() for part in parts)
+    return [(name, _readable_value(value)) for name, _, value in parameters if value]
 
 
 def _readable_value(value: str) -> str:

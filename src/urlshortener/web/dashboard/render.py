@@ -45,6 +45,7 @@ from urlshortener.web.dashboard.labels import (
     short_target,
     split_address,
     tag_color,
+    utm_values,
     value_name,
 )
 from urlshortener.web.dashboard.utm_parameters import parameters_of
@@ -324,6 +325,7 @@ _TEMPLATES.globals |= {
     "readable_url": readable_url,
     "parameters_of": parameters_of,
     "short_target": short_target,
+    "utm_values": utm_values,
     "split_address": split_address,
     "is_loopback": is_loopback,
     "max_group_links": MAX_LINKS,

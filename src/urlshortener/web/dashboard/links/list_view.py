@@ -31,10 +31,12 @@ from urlshortener.links.selection import (
     search_words,
 )
 from urlshortener.links.target_url import normalise_domain
+from urlshortener.links.url_parameters import split_at_query
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
 
 LINKS_ON_A_PAGE = 25  # also the most that can be selected
+_OPTIONAL_PREFIX = re.compile(r"^https?://(?:www\.(?=[\w-]+\.\w))?")
 _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
@@ -163,8 +165,11 @@ class ListView:
         return sorted(link.tags, key=lambda tag: (tag != self.tag, not any(word in tag for word in words)))
 
     def search_url_for(self, target: str) -> str:
-        """Return the URL of a search for a target without its query, or an empty string if that is too long."""
-        address = target.partition("?")[0]
+        """Return the URL of a search for similar targets, or an empty string if the search would be too long.
+
+        The search ignores the scheme, `www.`, the query and the fragment, so it can also find other pages.
+        """
+        address = _OPTIONAL_PREFIX.sub("", split_at_query(target)[0]).rstrip("/")
         return self.url(q=address) if len(address) <= _MAX_SEARCH_LENGTH else ""
 
     def url_of(self, path: str, **others: object) -> str:

@@ -68,6 +68,7 @@ async def show_target_form(
             error = preview_error
     total = len(links) if codes else await service.count(principal, selection)
     can_suggest = total == len(links) and not form.get("new_target")
+    searches = {ListView().search_url_for(link.target) for link in links}
     back_url = view.url_of(HOME, selected=codes)
     response = await render(
         "change_target.html",
@@ -87,6 +88,7 @@ async def show_target_form(
         errors={"new_target": error_message(error)} if error else {},
         asked_at=now.isoformat(),
         view=view,
+        search_url=searches.pop() if len(searches) == 1 else "",
         states=STATES,
         back_url=back_url,
     )
