@@ -144,6 +144,20 @@ async def test_a_row_that_was_left_out_can_be_included_again(browser: httpx.Asyn
     assert re.findall(r"/(\w+) (\w) \(row (\d)\)", text_of(result)) == [("bee", "x", "2"), ("ant", "y", "3")]
 
 
+async def test_repeated_row_numbers_do_not_copy_a_row_that_is_left_out(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url\nexample.com/a\nexample.com/b")
+    fields = [(name, "2 2" if name == "numbers" else value) for name, value in TableForm(page.text).fields]
+    page = await send(browser, fields, leave_out="1", check="yes")
+    assert [value for name, value in TableForm(page.text).fields if name == "url"] == ["example.com/a", "example.com/b"]
+
+
+async def test_a_suggested_tag_stays_a_suggestion_if_a_row_is_left_out(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,utm_campaign\nexample.com/a,sale\nexample.com/b,sale")
+    assert ("added_tags", "sale") in TableForm(page.text).fields
+    page = await send(browser, TableForm(page.text).fields, leave_out="0", back="yes")
+    assert "example.com/a" in page.text and 'name="added_tags"' not in page.text
+
+
 async def test_a_row_that_was_left_out_is_shown_even_far_down_in_a_table(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url\n" + "".join(f"example.com/{number}\n" for number in range(150)) + "no address")
     page = await send(browser, TableForm(page.text).fields, leave_out="150", check="yes")

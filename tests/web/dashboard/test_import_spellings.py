@@ -105,6 +105,11 @@ async def test_rows_that_become_the_same_are_marked_before_links_are_created(bro
     assert "Same as row 2" in text_of(await send(browser, with_replacements(page)))
 
 
+@pytest.mark.parametrize("placeholder", ["*|UNIQID|*", "[EMAIL]", "$NAME$", "{KeyWord}", "%%SOURCE%%"])
+async def test_placeholders_are_not_replaced(browser: httpx.AsyncClient, placeholder: str) -> None:
+    assert "No errors found" in (await check_sources(browser, placeholder, placeholder.lower())).text
+
+
 async def test_values_are_also_replaced_in_rows_that_are_left_out(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,utm_source,Foo\nexample.com/a,Web,Web\nexample.com/b,web,x")
     fields = TableForm((await send(browser, with_replacements(page), leave_out="0")).text).fields

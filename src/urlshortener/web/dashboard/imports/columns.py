@@ -71,6 +71,8 @@ def read_cells(table: Table, rows: Sequence[TableRow]) -> Cells:
     """
     names = _with_field_names(table.names, rows)
     warnings = list(_skipped_text(table))
+    if any(plain_name(old) == "name" and new == "code" for old, new in zip(table.names, names, strict=True)):
+        warnings.append(Message("The column “Name” is used for the codes of the short links."))
     places = _find_url_columns(names, rows)
     if len(places) == 1:
         names = ["url" if place in places else name for place, name in enumerate(names)]

@@ -85,7 +85,7 @@ def find_repeated_codes(
 
 
 def _rows_without_suggestion(table: LinkTable, errors: Mapping[int, InvalidRequest]) -> Collection[int]:
-    """Return the positions of repeated rows, and of their originals if the repeated code is their only error.
+    """Return the positions of exact copies, and of originals whose only error is RepeatedCode.
 
     Suggesting another code for one of them would create the same link twice.
     """

@@ -125,11 +125,12 @@ async def _submit_checked(
 
 async def _edit_as_text(importer: Importer, table: LinkTable) -> Response:
     """Show the form with the text of a table. Keep the added tags, unless they equal the suggested tag."""
+    complete = await asyncio.to_thread(table.with_left_out_cells)
     try:
-        is_suggested = table.added_tags == await importer.suggest_tag(table)
+        is_suggested = table.added_tags == await importer.suggest_tag(complete)
     except Unavailable:
         is_suggested = False
-    text = await asyncio.to_thread(lambda: table.with_left_out_cells().text)
+    text = await asyncio.to_thread(lambda: complete.text)
     return await _form(
         text,
         added_tags=None if is_suggested else table.added_tags,

@@ -17,6 +17,7 @@ from urlshortener.web.dashboard.utm_parameters import PARAMETERS, split_paramete
 
 MAX_REPLACEMENTS = 20
 _MAX_LENGTH = 100  # longer values are ignored, because the preview shows each one completely
+_PLACEHOLDER_CHARACTERS = frozenset("*|[]{}<>%$")  # as in {keyword}, *|UNIQID|* or %%email%%
 
 
 class Replacement(NamedTuple):
@@ -31,17 +32,21 @@ def find_replacements(urls: Iterable[str], saved: Iterable[Mapping[str, str]]) -
     """Return the unusual spellings in these URLs. `saved` has the campaign parameters of saved links, latest first.
 
     The usual spelling is that of a saved link, or else the most common one. In a tie, lower case wins.
-    Repeated parameters and placeholders in a URL are ignored, because replacing them could change its meaning.
+    Repeated parameters and placeholders are ignored, because replacing them could change the meaning of a URL.
     """
     known = dict.fromkeys(pair for parameters in saved for pair in parameters.items())
     pairs = (pair for url in urls for pair in split_parameters(url)[1].items())
-    counts = Counter((name, value) for name, value in pairs if len(value) <= _MAX_LENGTH)
+    counts = Counter((name, value) for name, value in pairs if _is_replaceable(value))
     ranked = sorted(counts, key=lambda pair: (-counts[pair], not pair[1].islower()))
     usual: dict[tuple[str, str], str] = {}
     for name, value in (*known, *ranked):
         usual.setdefault((name, value.lower()), value)
     found = (Replacement(name, value, usual[name, value.lower()]) for name, value in counts)
     return [each for each in found if each.old != each.new and (each.name, each.old) not in known]
+
+
+def _is_replaceable(value: str) -> bool:
+    return len(value) <= _MAX_LENGTH and _PLACEHOLDER_CHARACTERS.isdisjoint(value)
 
 
 def format_replacements(replacements: Sequence[Replacement]) -> str:

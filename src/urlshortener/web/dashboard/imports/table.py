@@ -102,7 +102,9 @@ class LinkTable:
         columns = [name for name in COLUMNS if name in cells]
         rows = list(zip(*(cells[name] for name in columns), strict=True))
         numbers = [*map(int, re.findall("[0-9]{1,9}", " ".join(form["numbers"]))), *rest.numbers]
-        if len(numbers) != len(rows):  # a form from the previous version has no numbers
+        # A form from the previous version has no numbers. With repeated numbers, a left-out row would be copied to
+        # other rows, which could exhaust memory.
+        if not len(numbers) == len(set(numbers)) == len(rows):
             numbers = list(range(1, len(rows) + 1))
         tags = "".join(form["added_tags"])
         if len(tags) > MAX_ADDED_TAGS_LENGTH:
