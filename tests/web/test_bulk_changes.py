@@ -1,5 +1,6 @@
 """Changes of many links, restoring deleted links, and the API for tags."""
 
+import json
 from datetime import datetime
 from itertools import takewhile
 from typing import Any
@@ -73,6 +74,13 @@ async def test_nothing_is_changed_if_a_code_is_not_valid_unicode(shortener: http
     response = await shortener.post("/api/v1/urls/changes", content=body, headers={"Content-Type": "application/json"})
     assert problem(response) == (422, "INVALID_BODY", "codes") and "unpaired surrogate" in response.text
     assert (await shortener.get("/cat")).status_code == 307
+
+
+@pytest.mark.parametrize("field", ["q", "tag", "url", "domain", "created_by"])
+async def test_a_filter_must_be_valid_unicode(shortener: httpx.AsyncClient, field: str) -> None:
+    body = json.dumps({"filter": {field: "cat\ud800"}, "change": {"delete": True}})
+    response = await shortener.post("/api/v1/urls/changes", content=body, headers={"Content-Type": "application/json"})
+    assert response.status_code == 422 and "unpaired surrogate" in response.text
 
 
 async def test_all_links_to_a_domain_are_disabled_together(shortener: httpx.AsyncClient) -> None:

@@ -17,6 +17,7 @@ from urlshortener.web.trusted_proxies import first_header
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _UNDECODABLE = re.compile("[\udc80-\udcff]")  # with `surrogateescape`, Python decodes invalid UTF-8 to these characters
+_MAX_OBJECT_DEPTH = 5  # no route accepts objects that are nested more deeply
 
 
 class UnpairedSurrogate:
@@ -79,10 +80,13 @@ def _refuse(constant: str) -> None:
     raise ValueError(constant)  # NaN and Infinity are not JSON
 
 
-def _without_surrogates(value: object) -> object:
-    if not isinstance(value, dict):
+def _without_surrogates(value: object, depth: int = _MAX_OBJECT_DEPTH) -> object:
+    if not (depth and isinstance(value, dict)):
         return value
-    return {name: UnpairedSurrogate() if _has_surrogate(field) else field for name, field in value.items()}
+    return {
+        name: UnpairedSurrogate() if _has_surrogate(field) else _without_surrogates(field, depth - 1)
+        for name, field in value.items()
+    }
 
 
 def _has_surrogate(field: object) -> bool:
