@@ -56,7 +56,7 @@ async def test_the_suggested_folder_for_backups_is_writable(
     (tmp_path / "links.db").touch()
     monkeypatch.setenv("HOME", str(tmp_path if has_home else tmp_path / "missing"))
     findings = await machine_checks.check_backup(Settings.read({"DATA_DIR": str(tmp_path)}))
-    assert _has(findings, Level.NOTE, "--keep 14 " + ("~/urlshortener-backups" if has_home else f"{tmp_path}/backups"))
+    assert _has(findings, Level.NOTE, f"--keep 14 {tmp_path / ('urlshortener-backups' if has_home else 'backups')}")
 
 
 async def test_a_damaged_links_database_is_named(tmp_path: Path) -> None:

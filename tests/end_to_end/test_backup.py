@@ -78,14 +78,14 @@ def test_doctor_reports_only_a_backup_that_succeeded(system: System, tmp_path: P
 @pytest.mark.parametrize("has_other_file", [False, True])
 def test_the_crontab_line_from_doctor_creates_a_backup(tmp_path: Path, has_other_file: bool) -> None:
     other_file = {"LINKS_URL": f"sqlite:///{tmp_path}/my%20links%3F.db"} if has_other_file else {}
-    with closing(all_in_one({"TIMEZONE": "Asia/Tokyo", **other_file})) as system:
+    with closing(all_in_one({"TIMEZONE": "Asia/Tokyo", "HOME": str(tmp_path), **other_file})) as system:
         system.start()
         create_link(system)
         report = system.shortener_process.ask("doctor").stdout
         [command] = re.findall(r"^ +0 3 \* \* \* (.+)", report, re.MULTILINE)
         command = re.split(r"(?<!\\)%", command)[0].replace(r"\%", "%")  # as cron does
         assert command in map(str.strip, report.splitlines())
-        subprocess.run(["/bin/sh", "-c", command], cwd=tmp_path, env={"HOME": str(tmp_path)}, check=True, timeout=60)
+        subprocess.run(["/bin/sh", "-c", command], cwd=tmp_path, env={}, check=True, timeout=60)
         assert "backup: the last one was made" in system.shortener_process.ask("doctor").stdout
     assert "TIMEZONE=Asia/Tokyo" in command
     assert len(list(tmp_path.glob("urlshortener-backups/*.tar.gz"))) == 1

@@ -59,9 +59,10 @@ def suggest_folder(settings: Settings) -> str | None:
     """
     if {settings.links_url.scheme, settings.stats_url.scheme} != {"sqlite"}:
         return None
-    if os.access(os.path.expanduser("~"), os.W_OK):  # noqa: PTH111  # Path raises an error if there is no home folder
-        return "~/urlshortener-backups"
-    return shlex.quote(str(settings.data_dir.absolute() / "backups"))
+    # The result has no `~`, because with `sudo -u`, the shell would insert the home folder of another user.
+    home = Path(os.path.expanduser("~"))  # noqa: PTH111  # Path.home raises an error if there is no home folder
+    folder = home / "urlshortener-backups" if os.access(home, os.W_OK) else settings.data_dir / "backups"
+    return shlex.quote(str(folder.absolute()))
 
 
 def record_backup(settings: Settings, now: datetime) -> None:
