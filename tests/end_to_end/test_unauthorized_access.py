@@ -42,10 +42,11 @@ def test_a_revoked_key_stops_working_in_both_services_within_a_second(chromium: 
         page.get_by_label("Save the role of Newsletter").click()
         expect(page.get_by_text("Saved.")).to_be_visible()
         expect(page.get_by_role("region", name="New key")).to_contain_text(key["X-Api-Key"])
+        page.get_by_role("button", name="More actions: Newsletter").click()
         page.get_by_role("button", name="Revoke Newsletter").click()
         page.get_by_role("button", name="Revoke", exact=True).click()
         expect(page.get_by_text("The key “Newsletter” has been revoked.")).to_be_visible()
-        expect(page.get_by_role("button", name="Revoke Newsletter")).to_have_count(0)
+        expect(page.get_by_role("button", name="More actions: Newsletter")).to_have_count(0)
         time.sleep(1)
         assert statuses() == {401}
 
