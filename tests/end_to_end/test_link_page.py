@@ -48,6 +48,18 @@ def test_a_link_is_disabled_and_enabled_at_the_top_of_its_page(chromium: Browser
         expect(page.get_by_text("enabled the link")).to_be_visible()
 
 
+def test_the_target_is_copied_with_its_parameters(chromium: Browser, system: System) -> None:
+    target = "https://example.com/sale?utm_source=mail&size=2#top"
+    code = create_link(system, target)
+    with new_page(chromium, permissions=["clipboard-read", "clipboard-write"]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}")
+        page.get_by_role("button", name="More actions").click()
+        page.get_by_role("button", name="Copy the target URL").click()
+        expect(page.get_by_role("button", name="Copied")).to_be_visible()
+        assert page.evaluate("navigator.clipboard.readText()") == target
+
+
 def test_the_second_click_of_a_double_click_is_ignored_after_the_response(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("link").first.click()

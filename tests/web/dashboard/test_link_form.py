@@ -217,6 +217,25 @@ async def test_a_link_leads_to_the_links_of_other_channels(browser: httpx.AsyncC
     assert {*await found(browser, **url.params)} == {"poster", "flyer"}
 
 
+@pytest.mark.parametrize(
+    "text", ["https://example.com/sale", "http://www.example.com/sale/", "WWW.example.com/sale?utm_source=mail#top"]
+)
+async def test_a_url_without_matches_leads_to_similar_targets(browser: httpx.AsyncClient, text: str) -> None:
+    for page in ("sale", "jobs"):
+        await shorten(browser, f"https://www.example.com/{page}", code=page)
+    assert not await found(browser, q=text)
+    url = httpx.URL(follow(await browser.get("/ui", params={"q": text}), "Search for similar targets"))
+    assert [*await found(browser, **url.params)] == ["sale"]
+
+
+@pytest.mark.parametrize("text", ["sale", "example.com/sale", "www.com", "https://example.com/sale poster"])
+async def test_only_a_url_with_a_prefix_leads_to_similar_targets(browser: httpx.AsyncClient, text: str) -> None:
+    await shorten(browser, "https://example.org/jobs", code="jobs")
+    page = await browser.get("/ui", params={"q": text})
+    assert "No link contains" in page.text
+    assert "similar targets" not in page.text
+
+
 async def test_a_similar_link_keeps_the_title_unless_it_names_the_source(browser: httpx.AsyncClient) -> None:
     for code, title in (("cat", "Spring radios"), ("dog", "Spring (Radio)")):
         await shorten(browser, "https://example.com/?utm_source=radio", code=code, title=title)

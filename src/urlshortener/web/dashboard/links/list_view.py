@@ -36,7 +36,8 @@ from urlshortener.messages import Message
 from urlshortener.web.dashboard import HOME
 
 LINKS_ON_A_PAGE = 25  # also the most that can be selected
-_OPTIONAL_PREFIX = re.compile(r"^https?://(?:www\.(?=[\w-]+\.\w))?")
+_OPTIONAL_PREFIX = re.compile(r"^(?:https?://)?(?:www\.(?=[\w-]+\.\w))?", re.IGNORECASE)
+_URL = re.compile(r"(?:https?://|www\.)[\w-]+\.\w\S*", re.IGNORECASE)
 _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
@@ -171,6 +172,11 @@ class ListView:
         """
         address = _OPTIONAL_PREFIX.sub("", split_at_query(target)[0]).rstrip("/")
         return self.url(q=address) if len(address) <= _MAX_SEARCH_LENGTH else ""
+
+    @property
+    def similar_search_url(self) -> str:
+        """If the search text is a URL, the URL of a search for similar targets. Otherwise, an empty string."""
+        return self.search_url_for(self.q) if _URL.fullmatch(self.q) else ""
 
     def url_of(self, path: str, **others: object) -> str:
         """Return `path` with a query string that contains the parameters of this view and those in `others`."""
