@@ -194,7 +194,7 @@ def test_a_corrected_import_shows_its_result_from_the_top(chromium: Browser, sys
         expect(page.locator(".cells .error")).to_be_visible()
         page.get_by_label("Target URL, row 13").fill(TARGET)
         expect(page.locator(".cells .error")).to_be_hidden()
-        page.get_by_role("button", name="Check and create all links").click()
+        page.get_by_role("button", name="Check and create the links").click()
         expect(page.get_by_role("heading", name="12 links created")).to_be_in_viewport()
 
 
@@ -208,7 +208,7 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
         expect(page.get_by_text("This is not a URL")).to_be_in_viewport()
         page.get_by_label("Target URL, row 9").fill("example.com/7")
         expect(page.locator("#errors")).to_be_hidden()
-        page.get_by_role("button", name="Check and create all links").click()
+        page.get_by_role("button", name="Check and create the links").click()
         expect(page.get_by_role("heading", name="40 links created")).to_be_focused()
         page.get_by_role("link", name="Print QR codes").click()
         expect(page.get_by_role("img", name="QR code of")).to_have_count(40)
@@ -364,7 +364,7 @@ def test_a_row_of_an_import_is_left_out(chromium: Browser, system: System, has_s
         page.get_by_label("Copy the cells").fill(f"url\nno address\nexample.com/kept/{has_scripts}")
         page.get_by_role("button", name="Preview the import").click()
         page.get_by_label("Leave out, row 2").check()
-        page.get_by_role("button", name="Create the new links" if has_scripts else "Check and create all links").click()
+        page.get_by_role("button", name="Create the new links" if has_scripts else "Check and create the links").click()
         expect(page.get_by_role("heading", name="1 link created")).to_be_visible()
         expect(page.get_by_text("(row 3)")).to_be_visible()
 

@@ -82,7 +82,7 @@ async def test_a_name_is_the_code_if_it_looks_like_one(
 ) -> None:
     page = await check(browser, f"url,{names}\nhttps://example.com/,{name},dog")
     assert ("code", code) in TableForm(page.text).fields
-    assert ("is used for the codes" in page.text) == (code == name)
+    assert ("is used as the short link" in page.text) == (code == name)
 
 
 @pytest.mark.parametrize(

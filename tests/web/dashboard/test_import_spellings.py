@@ -105,9 +105,14 @@ async def test_rows_that_become_the_same_are_marked_before_links_are_created(bro
     assert "Same as row 2" in text_of(await send(browser, with_replacements(page)))
 
 
-@pytest.mark.parametrize("placeholder", ["*|UNIQID|*", "[EMAIL]", "$NAME$", "{KeyWord}", "%%SOURCE%%"])
+@pytest.mark.parametrize("placeholder", ["*|UNIQID|*", "[EMAIL]", "$NAME$", "{KeyWord}", "%%SOURCE%%", "__CID__"])
 async def test_placeholders_are_not_replaced(browser: httpx.AsyncClient, placeholder: str) -> None:
     assert "No errors found" in (await check_sources(browser, placeholder, placeholder.lower())).text
+
+
+@pytest.mark.parametrize("source", ["Brand | DE", "50% Off"])
+async def test_a_single_delimiter_is_not_a_placeholder(browser: httpx.AsyncClient, source: str) -> None:
+    assert f"{source} → {source.lower()}" in text_of(await check_sources(browser, source, source.lower()))
 
 
 async def test_values_are_also_replaced_in_rows_that_are_left_out(browser: httpx.AsyncClient) -> None:

@@ -205,3 +205,10 @@ async def test_a_row_links_to_its_existing_link_unless_a_button_offers_the_new_t
     page = await check(browser, f"url,code\n{NEW},cat")
     assert "Edit the existing link" not in page.text
     assert "Edit the existing link" in (await preview_targets(browser, page)).text
+
+
+async def test_new_targets_are_previewed_at_once_if_the_codes_are_in_a_column_name(browser: httpx.AsyncClient) -> None:
+    for code in ("ant-one", "bee-two"):
+        await shorten(browser, "https://example.com/old", code=code)
+    page = await check(browser, "url,Name\nexample.com/a,ant-one\nexample.com/b,bee-two")
+    assert "2 rows have the codes of existing links, but different targets." in text_of(page)

@@ -54,6 +54,7 @@ _HYPHENATED = re.compile(r"[a-z]\w*-\w")  # `spring-sale`, but not a date
 _URL = re.compile(r"(?i:https?://|www\.)|(?:[\w-]+\.)+[a-z]{2,}/")
 _SAMPLED_ROWS = 100
 _MAX_QUOTED_LENGTH = 64  # in a warning
+NAME_IS_CODE = Message("The column “Name” is used as the short link (code).")
 
 
 class Cells(NamedTuple):
@@ -72,7 +73,7 @@ def read_cells(table: Table, rows: Sequence[TableRow]) -> Cells:
     names = _with_field_names(table.names, rows)
     warnings = list(_skipped_text(table))
     if any(plain_name(old) == "name" and new == "code" for old, new in zip(table.names, names, strict=True)):
-        warnings.append(Message("The column “Name” is used for the codes of the short links."))
+        warnings.append(NAME_IS_CODE)
     places = _find_url_columns(names, rows)
     if len(places) == 1:
         names = ["url" if place in places else name for place, name in enumerate(names)]

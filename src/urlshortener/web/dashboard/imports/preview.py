@@ -8,7 +8,7 @@ from starlette.responses import Response
 
 from urlshortener.links.url_parameters import removed_parts
 from urlshortener.web.dashboard.change_descriptions import describe_url_change
-from urlshortener.web.dashboard.imports.columns import COLUMNS
+from urlshortener.web.dashboard.imports.columns import COLUMNS, NAME_IS_CODE
 from urlshortener.web.dashboard.imports.importer import Findings
 from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.spellings import MAX_REPLACEMENTS, format_replacements
@@ -41,7 +41,7 @@ async def show_preview(
     """
     count = await asyncio.to_thread(sum, map(any, table.rows))
     new_count = count - len(findings.existing)
-    needs_attention = findings.created or nothing_created or table.warnings
+    needs_attention = findings.created or nothing_created or any(each != NAME_IS_CODE for each in table.warnings)
     previews_targets = wants_targets or (not needs_attention and _only_changes_targets(new_count, findings))
     return await render(
         "import_table.html",

@@ -1,6 +1,7 @@
 """Finds and replaces campaign parameters that differ only in case. Many analytics tools count them separately."""
 
 import dataclasses
+import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import zip_longest
@@ -17,7 +18,7 @@ from urlshortener.web.dashboard.utm_parameters import PARAMETERS, split_paramete
 
 MAX_REPLACEMENTS = 20
 _MAX_LENGTH = 100  # longer values are ignored, because the preview shows each one completely
-_PLACEHOLDER_CHARACTERS = frozenset("*|[]{}<>%$")  # as in {keyword}, *|UNIQID|* or %%email%%
+_PLACEHOLDER = re.compile(r"\{.+\}|\[.+\]|<.+>|\*\|.+\|\*|%.+%|\$.+\$|__.+__")  # {keyword}, *|UNIQID|*, %%email%%
 
 
 class Replacement(NamedTuple):
@@ -46,7 +47,7 @@ def find_replacements(urls: Iterable[str], saved: Iterable[Mapping[str, str]]) -
 
 
 def _is_replaceable(value: str) -> bool:
-    return len(value) <= _MAX_LENGTH and _PLACEHOLDER_CHARACTERS.isdisjoint(value)
+    return len(value) <= _MAX_LENGTH and not _PLACEHOLDER.search(value)
 
 
 def format_replacements(replacements: Sequence[Replacement]) -> str:

@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
+from typing import Annotated
 
 import msgspec
 
@@ -47,7 +48,7 @@ class _PackedRows(msgspec.Struct):
 
     cells: dict[str, list[str]] = {}  # by column
     numbers: list[int] = []  # as in LinkTable
-    unused: list[list[str]] = []  # as in LinkTable
+    unused: Annotated[list[list[str]], msgspec.Meta(max_length=MAX_COLUMNS)] = []  # as in LinkTable
 
 
 @dataclass(frozen=True, slots=True)
