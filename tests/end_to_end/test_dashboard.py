@@ -204,7 +204,7 @@ def test_the_focus_moves_to_the_heading_of_a_new_page_or_to_a_new_key(chromium: 
         expect(page.get_by_role("heading", name="API keys")).to_be_focused()
         page.get_by_label("Who uses the key?").fill("Screen reader")
         page.keyboard.press("Enter")
-        expect(page.get_by_text("Copy the key now.")).to_be_focused()
+        expect(page.get_by_text("It cannot be shown again.")).to_be_focused()
 
 
 def test_everything_works_without_javascript(chromium: Browser, system: System) -> None:

@@ -4,6 +4,7 @@ import html
 import re
 import shlex
 from datetime import timedelta
+from uuid import UUID
 
 import httpx
 import pytest
@@ -145,6 +146,21 @@ async def test_the_last_use_of_a_key_is_shown_before_it_is_revoked(
     keys.last_uses.add(key.id, clock.at)
     await keys.last_uses.save()
     assert "Last used: Nov 23, 2026" in text_of(await browser.post("/ui/keys", data={"revoke": str(key.id)}))
+
+
+async def test_revoking_a_replaced_key_warns_until_the_new_one_is_used(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
+) -> None:
+    keys = ApiKeys(sessions._database, clock)
+    old, _ = await keys.create(ADMIN, "ci", Role.EDITOR)
+    page = await browser.post("/ui/keys", data=await replacement_form(browser, "ci"))
+    assert "Copy the key “ci (2)” now." in page.text
+    [new] = re.findall('name="replacement" value="([^"]*)"', page.text)
+    form, warning = {"revoke": str(old.id), "replacement": new}, "The new key “ci (2)” has no recorded use yet."
+    assert warning in text_of(await browser.post("/ui/keys", data=form))
+    keys.last_uses.add(UUID(new), clock.at)
+    await keys.last_uses.save()
+    assert warning not in text_of(await browser.post("/ui/keys", data=form))
 
 
 async def test_a_key_that_only_creates_links_gets_no_examples_that_would_fail(browser: httpx.AsyncClient) -> None:

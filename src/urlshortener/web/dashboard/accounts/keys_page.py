@@ -61,10 +61,10 @@ class KeyPages:
         try:
             role = Role(form["role"]) if form.get("role") in KEY_ROLE_DESCRIPTIONS else Role.VIEWER
             end = read_end(form["end"], reader_zone(request)) if form.get("end") else None
-            _, secret = await self._keys.create(principal, form.get("name", ""), role, end)
+            created, secret = await self._keys.create(principal, form.get("name", ""), role, end)
         except InvalidRequest as error:
             return await self._page(request, principal, form, replaces=replaces, error=error)
-        return await self._page(request, principal, {}, replaces=replaces, secret=secret, role=role)
+        return await self._page(request, principal, {}, replaces=replaces, created=created, secret=secret)
 
     async def _change_role(self, principal: Principal, form: Mapping[str, str]) -> Response:
         key_id = parse_id(form["change"])
@@ -77,12 +77,13 @@ class KeyPages:
     async def _revoke(self, principal: Principal, form: Mapping[str, str], zone: tzinfo) -> Response:
         """Revoke a key after a confirmation. Then return to the page that sent the form."""
         key_id = parse_id(form["revoke"])
-        key = next((key for key in await self._keys.list(principal) if key.id == key_id), None)
+        keys = {str(key.id): key for key in await self._keys.list(principal)}
+        key = keys.get(str(key_id))
         back_url = return_url(key.principal_name, form) if key else ""
         if key and "confirmed" not in form:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
-            consequence = _consequence_of_revoking(key, zone)
+            consequence = _consequence_of_revoking(key, keys.get(form.get("replacement", "")), zone)
             fields = {"revoke": key_id, **return_fields(form)}
             credentials = await self._credentials.find(principal, key.principal_name)
             return await ask_to_confirm(
@@ -98,12 +99,12 @@ class KeyPages:
         form: Mapping[str, str],
         *,
         replaces: str,  # the id of a key, or an empty string
-        secret: str = "",
-        role: Role = Role.EDITOR,  # of the key in `secret`
+        created: ApiKey | None = None,
+        secret: str = "",  # of the created key
         error: InvalidRequest | None = None,
     ) -> Response:
         origin, today = self._public_url.of(request.scope), self._now().astimezone(reader_zone(request)).date()
-        key = secret or "KEY"
+        key, role = secret or "KEY", Role(created.role) if created else Role.EDITOR
         revoked = "" if may_be_forged(request) else request.query_params.get("revoked", "")
         keys = await self._keys.list(principal)
         revoked_keys = await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS)
@@ -114,6 +115,7 @@ class KeyPages:
             "keys.html",
             form={"name": "", "end": "", "role": Role.CREATOR, **form},
             errors=error_messages(error, ("name", "role", "end")),
+            created=created,
             secret=secret,
             saved="" if may_be_forged(request) else request.query_params.get("saved", ""),
             revoked=revoked,
@@ -137,16 +139,19 @@ class KeyPages:
         )
 
 
-def _consequence_of_revoking(key: ApiKey, zone: tzinfo) -> str:
+def _consequence_of_revoking(key: ApiKey, replacement: ApiKey | None, zone: tzinfo) -> str:
     """Return a translated warning. It includes the last use, which shows whether a program still needs the key."""
     warning = Message(
         "Programs that use this key will stop working, and it cannot be enabled again. "
         "Its links keep working. Afterwards, you can review what it has changed."
     )
-    if key.last_used_at is None:
-        return translate(warning)
-    last_use = translate(Message("Last used: %(time)s."), time=local_time(key.last_used_at, zone))
-    return f"{translate(warning)} {last_use}"
+    sentences = [translate(warning)]
+    if key.last_used_at:
+        sentences.append(translate(Message("Last used: %(time)s."), time=local_time(key.last_used_at, zone)))
+    if replacement and not replacement.last_used_at:
+        unused = Message("The new key “%(name)s” has no recorded use yet. Uses are recorded within a minute.")
+        sentences.insert(0, translate(unused, name=replacement.name))
+    return " ".join(sentences)
 
 
 def _replacement_form(key: ApiKey, used_names: Collection[str], today: date) -> dict[str, str]:
