@@ -1,7 +1,10 @@
 """Long tables, which are imported in parts."""
 
+import base64
 import html
+import json
 import re
+import zlib
 from collections.abc import Mapping
 from typing import Any
 
@@ -183,3 +186,16 @@ async def test_a_row_is_not_created_twice_if_it_is_corrected_on_an_earlier_page_
     for page in (rest, first):
         result = await send(browser, corrected(page, "no address", LONG_URLS[0]))
         assert await urls_in(browser, result.headers["Location"]) == LONG_URLS[:2]
+
+
+async def test_a_very_repetitive_table_is_imported_completely(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,note\n" + f"https://example.com/1,{'a' * 900}\n" * 1_100)
+    progress = await send(browser, TableForm(page.text).fields)
+    created = await send(browser, TableForm(progress.text).fields)
+    assert len(await urls_in(browser, created.headers["Location"])) == 1_100
+
+
+async def test_a_small_form_cannot_contain_a_large_table(browser: httpx.AsyncClient) -> None:
+    content = json.dumps({"cells": {"url": ["example.com"], "title": ["a" * 1_000_000]}})
+    rest = base64.b64encode(zlib.compress(content.encode())).decode()
+    assert (await send(browser, [("id", "0" * 16), ("rest", rest)], back="yes")).status_code == 422

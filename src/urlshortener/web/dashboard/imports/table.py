@@ -41,6 +41,7 @@ _PLAIN_URL = re.compile("https?://[^,;]+", re.IGNORECASE)
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
 _MAX_ROW_NUMBER = 999_999
 _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
+_MAX_COMPRESSION_RATIO = 50  # otherwise, a small forged form could use hundreds of megabytes of memory
 
 
 class _PackedRows(msgspec.Struct):
@@ -204,11 +205,13 @@ class LinkTable:
         """Return the rows from this position as the value of the form field `rest`.
 
         They are compressed, because a field for each cell would make the form larger than proxies allow.
+        Very repetitive rows are padded to the smallest size that `from_form` accepts.
         """
         cells = {name: [row[place] for row in self.rows[start:]] for place, name in enumerate(self.columns)}
         unused = [[name, *column[start:]] for name, *column in self.unused]
         content = msgspec.json.encode(_PackedRows(cells, list(self.numbers[start:]), unused))
-        return base64.b64encode(zlib.compress(content, 1)).decode()
+        min_size = len(content) // _MAX_COMPRESSION_RATIO + 1
+        return base64.b64encode(zlib.compress(content, 1).ljust(min_size, b"\0")).decode()
 
     def only(self, positions: Sequence[int]) -> "LinkTable":
         """Return a table with only these rows, in this order."""
@@ -256,7 +259,9 @@ def _unpack(text: str) -> _PackedRows:
     if not text:
         return _PackedRows()
     try:
-        content = zlib.decompressobj().decompress(base64.b64decode(text), _MAX_UNPACKED_BYTES)
+        packed = base64.b64decode(text)
+        max_size = min(len(packed) * _MAX_COMPRESSION_RATIO, _MAX_UNPACKED_BYTES)
+        content = zlib.decompressobj().decompress(packed, max_size)  # ignores the padding
         return msgspec.json.decode(content, type=_PackedRows)
     except (ValueError, zlib.error, RecursionError):
         raise InvalidBody(Message("The form is not complete.")) from None
