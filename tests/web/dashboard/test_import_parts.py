@@ -199,3 +199,9 @@ async def test_a_small_form_cannot_contain_a_large_table(browser: httpx.AsyncCli
     content = json.dumps({"cells": {"url": ["example.com"], "title": ["a" * 1_000_000]}})
     rest = base64.b64encode(zlib.compress(content.encode())).decode()
     assert (await send(browser, [("id", "0" * 16), ("rest", rest)], back="yes")).status_code == 422
+
+
+async def test_a_long_table_with_many_empty_columns_is_rejected_before_the_preview(browser: httpx.AsyncClient) -> None:
+    header = ",".join(["url", *(f"Column {number}" for number in range(99))])
+    page = await check(browser, header + "\na.example" * 20_001)
+    assert "more than 2,000,000 cells. Remove the columns that you do not need." in text_of(page)

@@ -40,6 +40,7 @@ _FORMER = "former_"  # with its old name, a column would be used again after "Ed
 _PLAIN_URL = re.compile("https?://[^,;]+", re.IGNORECASE)
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
 _MAX_ROW_NUMBER = 999_999
+_MAX_CELLS = 2_000_000  # an empty cell at the end of a row takes no space in a file, but it does in memory
 _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
 _MAX_COMPRESSION_RATIO = 50  # otherwise, a small forged form could use hundreds of megabytes of memory
 
@@ -79,6 +80,12 @@ class LinkTable:
             raise InvalidBody(Message("There are no rows below the names of the columns."))
         if len(rows) > MAX_ROWS:
             raise InvalidBody(Message("The table has more than %(max)s links. %(advice)s", max=MAX_ROWS, advice=ADVICE))
+        if len(rows) * len(table.names) > _MAX_CELLS:
+            raise InvalidBody(
+                Message(
+                    "The table has more than %(max)s cells. Remove the columns that you do not need.", max=_MAX_CELLS
+                )
+            )
         values, unused, warnings = read_cells(table, rows)
         columns = [name for name in COLUMNS if name in _ALWAYS_SHOWN or any(each.get(name) for each in values)]
         cells = [[each.get(name, "") for name in columns] for each in values]
