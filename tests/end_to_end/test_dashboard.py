@@ -207,6 +207,28 @@ def test_the_focus_moves_to_the_heading_of_a_new_page_or_to_a_new_key(chromium: 
         expect(page.get_by_text("It cannot be shown again.")).to_be_focused()
 
 
+def test_a_new_key_is_shown_again_if_revoking_the_old_one_is_cancelled(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/keys")
+        page.get_by_label("Who uses the key?").fill("Billing")
+        page.keyboard.press("Enter")
+        page.get_by_role("button", name="More actions: Billing").click()
+        page.get_by_role("link", name="Replace Billing").click()
+        expect(page.get_by_label("Who uses the key?")).to_have_value("Billing (2)")
+        page.get_by_role("button", name="Create key").click()
+        secret = page.get_by_text(page.locator("#new-key code.short").inner_text(), exact=True)
+        page.get_by_role("button", name="Revoke the old key").click()
+        expect(page.get_by_role("heading", name="Revoke the key")).to_be_focused()
+        expect(secret).to_be_hidden()
+        page.get_by_role("link", name="Cancel").click()
+        expect(secret).to_be_visible()
+        page.get_by_role("button", name="Revoke the old key").click()
+        page.get_by_role("button", name="Revoke", exact=True).click()
+        expect(page.get_by_text("The key “Billing” has been revoked.")).to_be_visible()
+        expect(secret).to_have_count(0)
+
+
 def test_everything_works_without_javascript(chromium: Browser, system: System) -> None:
     with new_page(chromium, java_script_enabled=False) as page:
         sign_in(page, system)

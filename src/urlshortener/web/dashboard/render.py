@@ -184,13 +184,16 @@ async def ask_to_confirm(
     *,
     cancel_url: str = "",
     credentials: Credentials | None = None,
+    preserved_id: str = "",
 ) -> Response:
     """Render a question. Its button sends the fields and the field `confirmed` to `path`.
 
     If the question is about ending somebody's access, `credentials` lists the other accounts that they may control.
+    htmx keeps the element `preserved_id` of the previous page, hidden, so that the next page can show it again.
     """
     return await render(
         "confirm.html",
+        preserved_id=preserved_id,
         credentials=credentials,
         path=path,
         cancel_url=cancel_url or path,

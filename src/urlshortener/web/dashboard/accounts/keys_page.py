@@ -87,7 +87,14 @@ class KeyPages:
             fields = {"revoke": key_id, **return_fields(form)}
             credentials = await self._credentials.find(principal, key.principal_name)
             return await ask_to_confirm(
-                KEYS, fields, question, consequence, Message("Revoke"), cancel_url=back_url, credentials=credentials
+                KEYS,
+                fields,
+                question,
+                consequence,
+                Message("Revoke"),
+                cancel_url=back_url or f"{KEYS}?cancelled",
+                credentials=credentials,
+                preserved_id="new-key",
             )
         await self._keys.revoke(principal, key_id)
         return redirect(back_url or (f"{KEYS}?{urlencode({'revoked': key.principal_name})}" if key else KEYS))
@@ -118,6 +125,7 @@ class KeyPages:
             created=created,
             secret=secret,
             saved="" if may_be_forged(request) else request.query_params.get("saved", ""),
+            cancelled="cancelled" in request.query_params,
             revoked=revoked,
             credentials=revoked and await self._credentials.find(principal, revoked),
             keys=keys,

@@ -396,7 +396,7 @@ document.addEventListener("htmx:afterSettle", (event) => {
   (saved ?? document.querySelector(".settings .field:has(.error), .settings .error"))?.scrollIntoView({ block: "nearest" });
   // A screen reader notices that htmx has replaced the page only if the focus moves.
   // With `autofocus`, it would move too early, and Orca would continue to read somewhere else.
-  const first = document.querySelector("[data-read-first]");
+  const first = document.querySelector("[data-read-first]:not([hidden] *)");
   const didBulkAction = staysInList && document.activeElement.matches("#selected:not(:has(.error)) input");
   if (first || didBulkAction) document.activeElement.blur(); // htmx has returned the focus to the form
   const row = staysInList ? listedLinks()[lastRow] : null;
