@@ -105,12 +105,14 @@ async def test_rows_that_become_the_same_are_marked_before_links_are_created(bro
     assert "Same as row 2" in text_of(await send(browser, with_replacements(page)))
 
 
-@pytest.mark.parametrize("placeholder", ["*|UNIQID|*", "[EMAIL]", "$NAME$", "{KeyWord}", "%%SOURCE%%", "__CID__"])
+@pytest.mark.parametrize(
+    "placeholder", ["*|UNIQID|*", "[EMAIL]", "$NAME$", "{KeyWord}", "%%SOURCE%%", "__CID__", "$firstName"]
+)
 async def test_placeholders_are_not_replaced(browser: httpx.AsyncClient, placeholder: str) -> None:
     assert "No errors found" in (await check_sources(browser, placeholder, placeholder.lower())).text
 
 
-@pytest.mark.parametrize("source", ["Brand | DE", "50% Off"])
+@pytest.mark.parametrize("source", ["Brand | DE", "50% Off", "$5 Off"])
 async def test_a_single_delimiter_is_not_a_placeholder(browser: httpx.AsyncClient, source: str) -> None:
     assert f"{source} → {source.lower()}" in text_of(await check_sources(browser, source, source.lower()))
 

@@ -207,7 +207,9 @@ async def test_a_row_links_to_its_existing_link_unless_a_button_offers_the_new_t
     assert "Edit the existing link" in (await preview_targets(browser, page)).text
 
 
-async def test_new_targets_are_previewed_at_once_if_the_codes_are_in_a_column_name(browser: httpx.AsyncClient) -> None:
+async def test_new_targets_are_previewed_at_once_if_the_codes_are_in_the_name_column(
+    browser: httpx.AsyncClient,
+) -> None:
     for code in ("ant-one", "bee-two"):
         await shorten(browser, "https://example.com/old", code=code)
     page = await check(browser, "url,Name\nexample.com/a,ant-one\nexample.com/b,bee-two")

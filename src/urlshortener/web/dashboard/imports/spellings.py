@@ -18,7 +18,8 @@ from urlshortener.web.dashboard.utm_parameters import PARAMETERS, split_paramete
 
 MAX_REPLACEMENTS = 20
 _MAX_LENGTH = 100  # longer values are ignored, because the preview shows each one completely
-_PLACEHOLDER = re.compile(r"\{.+\}|\[.+\]|<.+>|\*\|.+\|\*|%.+%|\$.+\$|__.+__")  # {keyword}, *|UNIQID|*, %%email%%
+# Examples: {keyword}, *|UNIQID|*, %%email%%, $firstName
+_PLACEHOLDER = re.compile(r"\{.+\}|\[.+\]|<.+>|\*\|.+\|\*|%.+%|\$[A-Za-z_]|__.+__")
 
 
 class Replacement(NamedTuple):
