@@ -40,9 +40,9 @@ _FORMER = "former_"  # with its old name, a column would be used again after "Ed
 _PLAIN_URL = re.compile("https?://[^,;]+", re.IGNORECASE)
 _ZIP_FILE = b"PK\x03\x04"  # Excel and LibreOffice files begin with this
 _MAX_ROW_NUMBER = 999_999
-_MAX_CELLS = 2_000_000  # an empty cell at the end of a row takes no space in a file, but it does in memory
+_MAX_CELLS = 2_000_000  # short rows are filled with empty cells, so a small file can use a lot of memory
 _MAX_UNPACKED_BYTES = 16 * 1024 * 1024
-_MAX_COMPRESSION_RATIO = 50  # otherwise, a small forged form could use hundreds of megabytes of memory
+_MAX_COMPRESSION_RATIO = 50  # limits the memory that a small forged form can use
 
 
 class _PackedRows(msgspec.Struct):
