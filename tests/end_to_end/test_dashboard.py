@@ -223,6 +223,7 @@ def test_a_new_key_is_shown_again_if_revoking_the_old_one_is_cancelled(chromium:
         expect(secret).to_be_hidden()
         page.get_by_role("link", name="Cancel").click()
         expect(secret).to_be_visible()
+        expect(page.get_by_role("link", name="API documentation")).to_have_attribute("target", "_blank")
         page.get_by_role("button", name="Revoke the old key").click()
         page.get_by_role("button", name="Revoke", exact=True).click()
         expect(page.get_by_text("The key “Billing” has been revoked.")).to_be_visible()

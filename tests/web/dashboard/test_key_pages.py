@@ -155,8 +155,9 @@ async def test_revoking_a_replaced_key_warns_until_the_new_one_is_used(
     old, _ = await keys.create(ADMIN, "ci", Role.EDITOR)
     page = await browser.post("/ui/keys", data=await replacement_form(browser, "ci"))
     assert "Copy the key “ci (2)” now." in page.text
-    [new] = re.findall('name="replacement" value="([^"]*)"', page.text)
-    form, warning = {"revoke": str(old.id), "replacement": new}, "The new key “ci (2)” has no recorded use yet."
+    new, in_menu = re.findall('name="replacement" value="([^"]*)"', page.text)
+    assert in_menu == new
+    form, warning = {"revoke": str(old.id), "replacement": new}, "The new key “ci (2)” does not seem to be in use yet."
     assert warning in text_of(await browser.post("/ui/keys", data=form))
     keys.last_uses.add(UUID(new), clock.at)
     await keys.last_uses.save()

@@ -157,8 +157,10 @@ def _consequence_of_revoking(key: ApiKey, replacement: ApiKey | None, zone: tzin
     if key.last_used_at:
         sentences.append(translate(Message("Last used: %(time)s."), time=local_time(key.last_used_at, zone)))
     if replacement and not replacement.last_used_at:
-        unused = Message("The new key “%(name)s” has no recorded use yet. Uses are recorded within a minute.")
-        sentences.insert(0, translate(unused, name=replacement.name))
+        unused = Message(
+            "The new key “%(name)s” does not seem to be in use yet. A request can take a minute to show up."
+        )
+        sentences.append(translate(unused, name=replacement.name))
     return " ".join(sentences)
 
 
