@@ -5,6 +5,7 @@
     ├── InvalidRequest            the request was rejected: do not repeat it unchanged
     │   ├── InvalidBody               invalid JSON, or wrong or unknown fields
     │   ├── InvalidUrl                a target URL that is not valid or not allowed
+    │   │   └── DomainBlocked             its domain is blocked
     │   ├── InvalidCode               a code that is not valid or is reserved
     │   ├── InvalidParameter          an invalid query parameter, header or time
     │   │   └── ExpiryInPast              `expires_at` is not in the future
@@ -71,6 +72,10 @@ class InvalidUrl(InvalidRequest):
 
     def __init__(self, detail: str, field: str | None = "url") -> None:
         super().__init__(detail, field)
+
+
+class DomainBlocked(InvalidUrl):
+    code = "DOMAIN_BLOCKED"
 
 
 class InvalidCode(InvalidRequest):

@@ -259,3 +259,18 @@ async def test_a_link_with_the_longest_urls_and_texts_fits_into_a_request(shorte
     body = json.dumps({"url": url, "expired_url": url, "title": "猫" * 512, "note": "猫" * 4_096})
     response = await shortener.post("/api/v1/urls", content=body, headers={"Content-Type": "application/json"})
     assert response.status_code == 201
+
+
+async def test_blocked_domains_have_their_own_error_code(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    blocked = "https://evil.example/"
+    await created(shortener, code="cat", url=blocked)
+    await shortener.patch("/api/v1/urls/cat", json={"enabled": False})
+    await browser.post("/ui/blocked-domains", data={"domain": "evil.example"}, follow_redirects=True)
+    new = await shortener.post("/api/v1/urls", json={"url": blocked})
+    assert problem(new) == (422, "DOMAIN_BLOCKED", "url")
+    after_expiry = await shortener.post("/api/v1/urls", json={"url": "https://example.com/", "expired_url": blocked})
+    assert problem(after_expiry) == (422, "DOMAIN_BLOCKED", "expired_url")
+    enabled = await shortener.patch("/api/v1/urls/cat", json={"enabled": True})
+    assert problem(enabled) == (422, "DOMAIN_BLOCKED", "url")

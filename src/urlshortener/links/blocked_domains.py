@@ -10,7 +10,7 @@ from datetime import datetime
 from itertools import takewhile
 from pathlib import Path
 
-from urlshortener.errors import InvalidUrl, StoreUnavailable
+from urlshortener.errors import DomainBlocked, InvalidUrl, StoreUnavailable
 from urlshortener.links.link import Link, added_redirects
 from urlshortener.links.target_url import domain_of, normalise_domain
 from urlshortener.messages import Message
@@ -38,12 +38,12 @@ class BlockedDomains:
         self.reload()
 
     def check(self, url: str) -> str:
-        """Return the URL, which must be normalised. Raises InvalidUrl if its domain is blocked.
+        """Return the URL, which must be normalised. Raises DomainBlocked.
 
         Raises StoreUnavailable until the domains in the database are known.
         """
         if self._is_blocked(url):
-            raise InvalidUrl(
+            raise DomainBlocked(
                 Message("Links to %(domain)s are not allowed, because the domain is blocked.", domain=domain_of(url))
             )
         return url
@@ -52,7 +52,7 @@ class BlockedDomains:
         """Return `after`, unless it would redirect to a blocked domain at a time when `before` would not.
 
         A link that is being restored is then returned as disabled, so that its target can be corrected. Otherwise,
-        InvalidUrl is raised. Raises StoreUnavailable like `check`.
+        DomainBlocked is raised. Raises StoreUnavailable like `check`.
         """
         added = self.added_urls(before, after, now)
         if not added:
@@ -65,7 +65,7 @@ class BlockedDomains:
             code=after.code,
             domain=domain_of(url),
         )
-        raise InvalidUrl(detail, "url" if field == "target" else field)
+        raise DomainBlocked(detail, "url" if field == "target" else field)
 
     def added_urls(self, before: Link, after: Link, now: datetime) -> dict[str, str]:
         """Return the URLs of `added_redirects` whose domain is blocked. Raises StoreUnavailable like `check`."""

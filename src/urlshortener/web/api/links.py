@@ -62,7 +62,7 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
 
         The status is 200 if an existing link was returned because of `reuse`.
 
-        A URL on a blocked domain is rejected with status 422 and the code INVALID_URL.
+        A URL on a blocked domain is rejected with status 422 and the code DOMAIN_BLOCKED.
         """
         short_origin = public_url.of(request.scope)
         new = NewLink(**vars(body), idempotency_key=idempotency_key)

@@ -48,8 +48,8 @@ _DESCRIPTIONS = {
     415: "The Content-Type is not supported (`UNSUPPORTED_MEDIA_TYPE`).",
     422: (
         "A field or parameter is unknown or invalid (`INVALID_BODY`, `INVALID_PARAMETER`). For links, also: the URL is "
-        "invalid or blocked (`INVALID_URL`), the code is invalid (`INVALID_CODE`), or the idempotency key was used "
-        "with another body (`KEY_REUSED`)."
+        "invalid (`INVALID_URL`) or blocked (`DOMAIN_BLOCKED`), the code is invalid (`INVALID_CODE`), or the "
+        "idempotency key was used with another body (`KEY_REUSED`)."
     ),
     429: "There were too many requests (`TOO_MANY_REQUESTS`). Try again later.",
     500: "An unexpected error, which was logged (`INTERNAL`).",
