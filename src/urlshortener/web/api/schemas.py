@@ -248,7 +248,8 @@ class LinkQuery:
     url: Annotated[str | None, Query(description="Only links to exactly this URL.")] = None
     domain: Annotated[str | None, Query(description="Only links to this domain or its subdomains.")] = None
     created_by: Annotated[
-        str | None, Query(description="Only links that this person or API key has created, as in the history.")
+        str | None,
+        Query(description="Only links that this person (`ana@example.org`) or API key (`key newsletter`) has created."),
     ] = None
     state: Annotated[
         Literal["active", "scheduled", "expired", "disabled", "unclicked", "deleted"] | None,
