@@ -174,6 +174,25 @@ async def test_a_key_that_only_creates_links_gets_no_examples_that_would_fail(br
     assert 'value="creator"' not in (await browser.get("/ui/people")).text
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "warns"),
+    [
+        ("creator", "editor", True),
+        ("admin", "creator", True),
+        ("creator", "creator", False),
+        ("viewer", "creator", False),
+        ("editor", "admin", False),
+    ],
+)
+async def test_a_new_role_shows_a_warning_if_it_affects_retries(
+    browser: httpx.AsyncClient, old: str, new: str, warns: bool
+) -> None:
+    created = await browser.post("/ui/keys", data={"name": "Shop", "role": old})
+    [key] = re.findall('name="change" value="([^"]*)"', created.text)
+    page = await browser.post("/ui/keys", data={"change": key, "role": new}, follow_redirects=True)
+    assert ("it may create a second link" in page.text) is warns
+
+
 async def test_the_role_of_a_key_can_be_changed_until_it_is_revoked(browser: httpx.AsyncClient) -> None:
     created = await browser.post("/ui/keys", data={"name": "Shop", "role": "creator"})
     [key] = re.findall('name="change" value="([^"]*)"', created.text)

@@ -97,7 +97,11 @@ def keys_router(keys: ApiKeys) -> APIRouter:
 
     @router.patch("/{id}", responses=problems(400, 401, 404, 413, 415, 422, 503))
     async def update_key(request: Request, id: UUID, body: KeyUpdate) -> Key:
-        """Change the role of an API key. The change takes effect within a second."""
+        """Change the role of an API key. The change takes effect within a second.
+
+        Creators have their own idempotency keys. So after a change to or from `creator`, repeating an earlier request
+        may create a second link.
+        """
         key = await keys.change_role(request.state.principal, id, Role(body.role))
         if key is None:
             raise NotFound("There is no such API key.")

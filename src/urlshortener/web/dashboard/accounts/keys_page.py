@@ -70,9 +70,12 @@ class KeyPages:
         key_id = parse_id(form["change"])
         if form.get("role") not in KEY_ROLE_DESCRIPTIONS:
             raise InvalidBody(Message("The form is not complete."))
+        roles = {key.role for key in await self._keys.list(principal) if key.id == key_id} | {form["role"]}
         if not await self._keys.change_role(principal, key_id, Role(form["role"])):
             raise NotFound(Message("This key does not exist, or has been revoked."))
-        return redirect(f"{KEYS}?saved={key_id}")
+        # Creators have their own idempotency keys.
+        affects_retries = Role.CREATOR in roles and roles & {Role.EDITOR, Role.ADMIN}
+        return redirect(f"{KEYS}?saved={key_id}" + ("&retries" if affects_retries else ""))
 
     async def _revoke(self, principal: Principal, form: Mapping[str, str], zone: tzinfo) -> Response:
         """Revoke a key after a confirmation. Then return to the page that sent the form."""
@@ -126,6 +129,7 @@ class KeyPages:
             secret=secret,
             saved="" if may_be_forged(request) else request.query_params.get("saved", ""),
             cancelled="cancelled" in request.query_params,
+            affects_retries="retries" in request.query_params,
             revoked=revoked,
             credentials=revoked and await self._credentials.find(principal, revoked),
             keys=keys,
