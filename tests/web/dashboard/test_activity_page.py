@@ -224,7 +224,10 @@ async def test_admins_see_who_changed_a_link_to_lead_to_a_domain(browser: httpx.
         await links.service.update(INTRUDER, "cat", Change(f"https://evil.example/{path}"), NO_HOSTS)
     await browser.post("/ui/links/cat", data={"action": "disable"})
     text = text_of(await browser.get("/ui?domain=evil.example"))
-    assert "created by: admin (1 link) Their targets were changed by: key ci (1 link) " in text
+    assert "created by: admin Their targets were changed by: key ci " in text
+    await shorten(browser, "https://evil.example/third")
+    text = text_of(await browser.get("/ui?domain=evil.example"))
+    assert "created by: admin Their targets were changed by: key ci (1 link) " in text
 
 
 async def test_admins_see_who_created_the_links_to_a_domain(browser: httpx.AsyncClient, links: Links) -> None:
