@@ -29,6 +29,9 @@ document.addEventListener("input", ({ target }) => {
   }
 });
 
+// Errors can be checked again after any edit. See import.css.
+document.addEventListener("input", ({ target }) => target.closest("form:has(.cells)")?.classList.add("edited"));
+
 // Once a row is left out, the number on the button is wrong, so remove it.
 document.addEventListener("input", ({ target }) => {
   const button = target.matches("[name=leave_out]") && document.querySelector("[data-create]");
