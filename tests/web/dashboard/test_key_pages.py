@@ -180,7 +180,7 @@ async def test_a_key_that_only_creates_links_gets_no_examples_that_would_fail(br
         ("creator", "editor", True),
         ("admin", "creator", True),
         ("creator", "creator", False),
-        ("viewer", "creator", False),
+        ("creator", "viewer", True),
         ("editor", "admin", False),
     ],
 )
@@ -190,7 +190,7 @@ async def test_a_new_role_shows_a_warning_if_it_affects_retries(
     created = await browser.post("/ui/keys", data={"name": "Shop", "role": old})
     [key] = re.findall('name="change" value="([^"]*)"', created.text)
     page = await browser.post("/ui/keys", data={"change": key, "role": new}, follow_redirects=True)
-    assert ("it may create a second link" in page.text) is warns
+    assert ("it may now create a second link" in page.text) is warns
 
 
 async def test_the_role_of_a_key_can_be_changed_until_it_is_revoked(browser: httpx.AsyncClient) -> None:

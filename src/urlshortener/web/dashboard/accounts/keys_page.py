@@ -73,8 +73,7 @@ class KeyPages:
         roles = {key.role for key in await self._keys.list(principal) if key.id == key_id} | {form["role"]}
         if not await self._keys.change_role(principal, key_id, Role(form["role"])):
             raise NotFound(Message("This key does not exist, or has been revoked."))
-        # Creators have their own idempotency keys.
-        affects_retries = Role.CREATOR in roles and roles & {Role.EDITOR, Role.ADMIN}
+        affects_retries = Role.CREATOR in roles and len(roles) > 1  # creators have their own idempotency keys
         return redirect(f"{KEYS}?saved={key_id}" + ("&retries" if affects_retries else ""))
 
     async def _revoke(self, principal: Principal, form: Mapping[str, str], zone: tzinfo) -> Response:
