@@ -208,6 +208,8 @@ def test_a_person_creates_links_from_a_spreadsheet_and_prints_qr_codes(chromium:
         page.get_by_label("Copy the cells").fill(cells.replace("example.com/7", "no address"))
         page.get_by_role("button", name="Preview the import").click()
         expect(page.get_by_text("This is not a URL")).to_be_in_viewport()
+        page.evaluate("dispatchEvent(new Event('blur'))")  # as if the user had switched to another tab
+        expect(page.get_by_role("button", name="Check again")).to_be_visible()
         page.get_by_label("Target URL, row 9").fill("example.com/7")
         expect(page.locator("#errors")).to_be_hidden()
         page.get_by_role("button", name="Check and create the links").click()

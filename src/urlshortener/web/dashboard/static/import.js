@@ -29,8 +29,9 @@ document.addEventListener("input", ({ target }) => {
   }
 });
 
-// Errors can be checked again after any edit. See import.css.
-document.addEventListener("input", ({ target }) => target.closest("form:has(.cells)")?.classList.add("edited"));
+// Show "Check again" once an error may have been corrected, either here or in another tab.
+const showCheckButton = () => document.querySelector("form:has(.cells)")?.classList.add("edited");
+for (const name of ["input", "blur"]) addEventListener(name, showCheckButton);
 
 // Once a row is left out, the number on the button is wrong, so remove it.
 document.addEventListener("input", ({ target }) => {
