@@ -38,7 +38,7 @@ class BlockedDomains:
         self.reload()
 
     def check(self, url: str) -> str:
-        """Return the URL, which must be normalised. Raises DomainBlocked.
+        """Return the URL, which must be normalised. Raises DomainBlocked if its domain is blocked.
 
         Raises StoreUnavailable until the domains in the database are known.
         """

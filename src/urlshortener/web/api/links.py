@@ -155,8 +155,8 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
     ) -> None:
         """Delete a link.
 
-        POST /api/v1/urls/{code}/restore undoes this. No other link can get the code. The status is 404 if the link is
-        already deleted.
+        Unless it is purged, it can be restored with POST /api/v1/urls/{code}/restore. Its code cannot be used for
+        another link. The status is 404 if the link is already deleted.
 
         With purge=true, everything else about the link is erased, including its clicks. A deleted link can be purged.
         """

@@ -70,10 +70,11 @@ class KeyPages:
         key_id = parse_id(form["change"])
         if form.get("role") not in KEY_ROLE_DESCRIPTIONS:
             raise InvalidBody(Message("The form is not complete."))
-        roles = {key.role for key in await self._keys.list(principal) if key.id == key_id} | {form["role"]}
-        if not await self._keys.change_role(principal, key_id, Role(form["role"])):
+        role = Role(form["role"])
+        was_creator = any(key.id == key_id and key.role == Role.CREATOR for key in await self._keys.list(principal))
+        if not await self._keys.change_role(principal, key_id, role):
             raise NotFound(Message("This key does not exist, or has been revoked."))
-        affects_retries = Role.CREATOR in roles and len(roles) > 1  # creators have their own idempotency keys
+        affects_retries = was_creator != (role is Role.CREATOR)  # creators have their own idempotency keys
         return redirect(f"{KEYS}?saved={key_id}" + ("&retries" if affects_retries else ""))
 
     async def _revoke(self, principal: Principal, form: Mapping[str, str], zone: tzinfo) -> Response:

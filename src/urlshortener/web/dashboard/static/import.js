@@ -30,7 +30,7 @@ document.addEventListener("input", ({ target }) => {
 });
 
 // Show "Check again" once an error may have been corrected, either here or in another tab.
-const showCheckButton = () => document.querySelector("form:has(.cells)")?.classList.add("edited");
+const showCheckButton = () => document.querySelector("form:has(.cells)")?.classList.add("can-recheck");
 for (const name of ["input", "blur"]) addEventListener(name, showCheckButton);
 
 // Once a row is left out, the number on the button is wrong, so remove it.
