@@ -57,6 +57,13 @@ async def test_a_revoked_key_stops_working_in_every_process_within_a_second(
     assert not await keys.revoke(ADMIN, uuid4())
 
 
+async def test_a_key_remembers_which_key_it_replaces(keys: ApiKeys) -> None:
+    old, old_secret = await keys.create(ADMIN, "old", Role.EDITOR)
+    await keys.create(ADMIN, "new", Role.EDITOR, replaces=old.id)
+    assert {key.name: key.replaces for key in await keys.list(ADMIN)} == {"old": None, "new": old.id}
+    assert await keys.find(old_secret) is not None
+
+
 async def test_a_key_expires(keys: ApiKeys, clock: Clock) -> None:
     _, secret = await keys.create(ADMIN, "newsletter", Role.EDITOR, clock.now + timedelta(days=1))
     assert await keys.find(secret) == EDITOR

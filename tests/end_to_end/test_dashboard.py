@@ -207,7 +207,7 @@ def test_the_focus_moves_to_the_heading_of_a_new_page_or_to_a_new_key(chromium: 
         expect(page.get_by_text("It cannot be shown again.")).to_be_focused()
 
 
-def test_a_new_key_is_shown_again_if_revoking_the_old_one_is_cancelled(chromium: Browser, system: System) -> None:
+def test_a_new_key_remains_visible_until_it_is_revoked(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/keys")
@@ -227,6 +227,16 @@ def test_a_new_key_is_shown_again_if_revoking_the_old_one_is_cancelled(chromium:
         page.get_by_role("button", name="Revoke the old key").click()
         page.get_by_role("button", name="Revoke", exact=True).click()
         expect(page.get_by_text("The key “Billing” has been revoked.")).to_be_visible()
+        expect(secret).to_be_visible()
+        expect(page.get_by_role("button", name="Revoke the old key")).to_have_count(0)
+        page.get_by_label("Who uses the key?").fill("Billing")
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("This name is already used")).to_be_visible()
+        expect(secret).to_be_visible()
+        page.get_by_role("button", name="More actions: Billing (2)").click()
+        page.get_by_role("button", name="Revoke Billing (2)").click()
+        page.get_by_role("button", name="Revoke", exact=True).click()
+        expect(page.get_by_text("The key “Billing (2)” has been revoked.")).to_be_visible()
         expect(secret).to_have_count(0)
 
 

@@ -52,6 +52,7 @@ class ApiKey:
     revoked_at: datetime | None
     space: str = FIRST_SPACE
     ends_with: str | None = None  # the last characters of the secret; None if an earlier version created the key
+    replaces: UUID | None = None  # the id of an older key, which keeps working until it is revoked
 
     @property
     def principal_name(self) -> str:
@@ -86,7 +87,13 @@ class ApiKeys:
         self.last_uses = LastUses(database, api_keys, api_keys.c.id)
 
     async def create(
-        self, principal: Principal, name: str, role: Role, expires_at: datetime | None = None
+        self,
+        principal: Principal,
+        name: str,
+        role: Role,
+        expires_at: datetime | None = None,
+        *,
+        replaces: UUID | None = None,
     ) -> tuple[ApiKey, str]:
         """Create a key. Return it with its secret, which cannot be read again. Raises Forbidden or InvalidBody."""
         principal.require(Role.ADMIN)
@@ -99,7 +106,9 @@ class ApiKeys:
             raise InvalidBody(Message("expires_at must be in the future."), "expires_at")
         secret = _PREFIX + "".join(secrets.choice(_LETTERS) for _ in range(_LENGTH - len(_PREFIX)))
         ending = secret[-_ENDING_LENGTH:]
-        key = ApiKey(uuid4(), name, role, now, principal.name, expires_at, None, None, principal.space, ending)
+        key = ApiKey(
+            uuid4(), name, role, now, principal.name, expires_at, None, None, principal.space, ending, replaces
+        )
         row = {**dataclasses.asdict(key), "digest": _digest(secret)}
         change = AccountChange(now, principal.name, Action.KEY_CREATED, key.principal_name, role, key.space)
 

@@ -292,6 +292,7 @@ api_keys = Table(
     Column("last_used_at", UtcTime(), nullable=True),
     Column("revoked_at", UtcTime(), nullable=True),
     Column("ends_with", Text(), nullable=True),  # of the secret; null if an earlier version created the key
+    Column("replaces", Uuid(), nullable=True),  # the id of an older key
     PrimaryKeyConstraint("id", name="api_keys_pkey"),
     UniqueConstraint("digest", name="api_keys_digest_key"),
     UniqueConstraint("name", name="api_keys_name_key"),

@@ -4,7 +4,6 @@ import html
 import re
 import shlex
 from datetime import timedelta
-from uuid import UUID
 
 import httpx
 import pytest
@@ -105,8 +104,8 @@ async def test_a_key_is_replaced_by_one_with_the_same_role_and_lifetime(
     failed = await browser.post("/ui/keys", data={**form, "name": "ci"})
     assert "a replacement for the key “ci”. The old key keeps working" in text_of(failed)
     created = await browser.post("/ui/keys", data=form)
-    assert "The old key still works" in created.text and 'name="replaces"' not in created.text
-    [old] = re.findall('name="revoke" value="([^"]*)">Revoke the old key', created.text)
+    assert "the old key still works" in created.text and 'name="replaces"' not in created.text
+    [old] = re.findall('name="revoke" value="([^"]*)"[^>]*>Revoke the old key', created.text)
     assert "Revoke the key “ci …" in text_of(await browser.post("/ui/keys", data={"revoke": old}))
 
 
@@ -134,7 +133,7 @@ async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncCl
     clock.advance(days=1)
     form = await replacement_form(browser, "ci")
     for page in (await browser.get(f"/ui/keys?replaces={form['replaces']}"), await browser.post("/ui/keys", data=form)):
-        assert "ci (2)" in page.text and "The old key" not in page.text
+        assert "ci (2)" in page.text and "old key" not in page.text
 
 
 async def test_the_last_use_of_a_key_is_shown_before_it_is_revoked(
@@ -155,13 +154,37 @@ async def test_revoking_a_replaced_key_warns_until_the_new_one_is_used(
     old, _ = await keys.create(ADMIN, "ci", Role.EDITOR)
     page = await browser.post("/ui/keys", data=await replacement_form(browser, "ci"))
     assert "Copy the key “ci (2)” now." in page.text
-    new, in_menu = re.findall('name="replacement" value="([^"]*)"', page.text)
-    assert in_menu == new
-    form, warning = {"revoke": str(old.id), "replacement": new}, "The new key “ci (2)” does not seem to be in use yet."
+    [new] = [key for key in await keys.list(ADMIN) if key.replaces == old.id]
+    form, warning = {"revoke": str(old.id)}, "The new key “ci (2)” does not seem to be in use yet."
     assert warning in text_of(await browser.post("/ui/keys", data=form))
-    keys.last_uses.add(UUID(new), clock.at)
+    keys.last_uses.add(new.id, clock.at)
     await keys.last_uses.save()
     assert warning not in text_of(await browser.post("/ui/keys", data=form))
+    assert "The new key has been used." in text_of(await browser.get("/ui/keys"))
+
+
+@pytest.mark.parametrize("revoked", ["ci", "ci (2)"])
+async def test_a_rotation_is_shown_until_one_of_its_keys_is_revoked(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock, revoked: str
+) -> None:
+    keys = ApiKeys(sessions._database, clock)
+    await keys.create(ADMIN, "ci", Role.EDITOR)
+    await browser.post("/ui/keys", data=await replacement_form(browser, "ci"))
+    text = text_of(await browser.get("/ui/keys"))
+    assert "“ci (2)” replaces “ci”, but the old key still works. Revoke it when" in text
+    assert re.findall(r"(ci|ci \(2\)) …\w{4} replaced", text) == ["ci"]
+    await keys.revoke(ADMIN, next(key.id for key in await keys.list(ADMIN) if key.name == revoked))
+    assert not re.search(r"still works|…\w{4} replaced", text_of(await browser.get("/ui/keys")))
+
+
+async def test_the_page_does_not_suggest_revoking_a_key_whose_replacement_has_expired(
+    browser: httpx.AsyncClient, clock: Clock
+) -> None:
+    await browser.post("/ui/keys", data={"name": "ci", "role": "viewer"})
+    page = await browser.post("/ui/keys", data={**await replacement_form(browser, "ci"), "end": "2026-11-23"})
+    assert "Revoke the old key" in page.text
+    clock.advance(days=1)
+    assert "Revoke the old key" not in (await browser.get("/ui/keys")).text
 
 
 async def test_a_key_that_only_creates_links_gets_no_examples_that_would_fail(browser: httpx.AsyncClient) -> None:

@@ -2,9 +2,10 @@
 
 import re
 import shlex
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import date, datetime, timedelta, tzinfo
 from urllib.parse import urlencode
+from uuid import UUID
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -48,7 +49,8 @@ class KeyPages:
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show all keys, and a form to create one. With the id of a key in `replaces`, copy that key's settings."""
-        return await self._page(request, principal, {}, replaces=request.query_params.get("replaces", ""))
+        replaced = await self._find(principal, request.query_params.get("replaces"))
+        return await self._page(request, principal, {}, replaced=replaced)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Create or revoke a key, or change its role."""
@@ -57,14 +59,21 @@ class KeyPages:
             return await self._revoke(principal, form, reader_zone(request))
         if "change" in form:
             return await self._change_role(principal, form)
-        replaces = form.get("replaces", "")
+        name, replaced = form.get("name", ""), await self._find(principal, form.get("replaces"))
         try:
             role = Role(form["role"]) if form.get("role") in KEY_ROLE_DESCRIPTIONS else Role.VIEWER
             end = read_end(form["end"], reader_zone(request)) if form.get("end") else None
-            created, secret = await self._keys.create(principal, form.get("name", ""), role, end)
+            created, secret = await self._keys.create(
+                principal, name, role, end, replaces=replaced.id if replaced else None
+            )
         except InvalidRequest as error:
-            return await self._page(request, principal, form, replaces=replaces, error=error)
-        return await self._page(request, principal, {}, replaces=replaces, created=created, secret=secret)
+            return await self._page(request, principal, form, replaced=replaced, error=error)
+        return await self._page(request, principal, {}, created=created, secret=secret)
+
+    async def _find(self, principal: Principal, key_id: str | None) -> ApiKey | None:
+        """Return the key with this id, unless it is revoked or belongs to another space."""
+        keys = await self._keys.list(principal) if key_id else ()
+        return next((key for key in keys if str(key.id) == key_id), None)
 
     async def _change_role(self, principal: Principal, form: Mapping[str, str]) -> Response:
         key_id = parse_id(form["change"])
@@ -80,13 +89,13 @@ class KeyPages:
     async def _revoke(self, principal: Principal, form: Mapping[str, str], zone: tzinfo) -> Response:
         """Revoke a key after a confirmation. Then return to the page that sent the form."""
         key_id = parse_id(form["revoke"])
-        keys = {str(key.id): key for key in await self._keys.list(principal)}
-        key = keys.get(str(key_id))
+        keys = await self._keys.list(principal)
+        key = next((key for key in keys if key.id == key_id), None)
         back_url = return_url(key.principal_name, form) if key else ""
         if key and "confirmed" not in form:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
-            consequence = _consequence_of_revoking(key, keys.get(form.get("replacement", "")), zone)
+            consequence = _consequence_of_revoking(key, _replacements(keys, self._now()).get(key.id), zone)
             fields = {"revoke": key_id, **return_fields(form)}
             credentials = await self._credentials.find(principal, key.principal_name)
             return await ask_to_confirm(
@@ -108,7 +117,7 @@ class KeyPages:
         principal: Principal,
         form: Mapping[str, str],
         *,
-        replaces: str,  # the id of a key, or an empty string
+        replaced: ApiKey | None = None,  # the key for which the form creates a replacement
         created: ApiKey | None = None,
         secret: str = "",  # of the created key
         error: InvalidRequest | None = None,
@@ -118,8 +127,7 @@ class KeyPages:
         revoked = "" if may_be_forged(request) else request.query_params.get("revoked", "")
         keys = await self._keys.list(principal)
         revoked_keys = await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS)
-        replaced = next((old for old in keys if str(old.id) == replaces), None)
-        if replaced and not (form or secret):
+        if replaced and not form:
             form = _replacement_form(replaced, {old.name for old in (*keys, *revoked_keys)}, today)
         return await render(
             "keys.html",
@@ -135,6 +143,7 @@ class KeyPages:
             keys=keys,
             revoked_keys=revoked_keys,
             replaced=replaced,
+            replacements=_replacements(keys, self._now()),
             roles=KEY_ROLE_DESCRIPTIONS,
             today=today,
             suggested_dates={days: today + timedelta(days=days) for days in _SUGGESTED_LIFETIME_DAYS},
@@ -149,6 +158,11 @@ class KeyPages:
             zone=reader_zone(request),
             now=self._now(),
         )
+
+
+def _replacements(keys: Sequence[ApiKey], now: datetime) -> Mapping[UUID, ApiKey]:
+    """Return the newest valid replacement of each key, by the id of the old key. `keys` begins with the newest."""
+    return {key.replaces: key for key in reversed(keys) if key.replaces and key.is_valid(now)}
 
 
 def _consequence_of_revoking(key: ApiKey, replacement: ApiKey | None, zone: tzinfo) -> str:
