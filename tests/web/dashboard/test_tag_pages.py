@@ -4,6 +4,7 @@ import html
 import re
 from datetime import timedelta
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import httpx
 import pytest
@@ -16,7 +17,9 @@ from urlshortener.analytics.link_clicks import LinkClicks
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.database.sqlite import SqliteDatabase
+from urlshortener.errors import StoreUnavailable
 from urlshortener.links import sql_tags
+from urlshortener.links.service import LinkService
 from urlshortener.web.dashboard.clicks import group_pages
 
 
@@ -147,10 +150,35 @@ async def test_a_refresh_includes_links_that_got_the_tag_after_the_page_was_open
     assert figures(await campaign.get(path, headers=REFRESH))["Clicks by people"] == "5"
 
 
-async def test_the_page_of_a_tag_leads_to_its_deleted_links(campaign: httpx.AsyncClient) -> None:
+@pytest.mark.parametrize("period", ["30d", "all"])
+async def test_the_page_of_a_tag_mentions_its_deleted_links_before_the_numbers(
+    campaign: httpx.AsyncClient, period: str
+) -> None:
+    path = f"/ui/tags/spring sale?period={period}"
+    await campaign.post("/ui/links/fox", data={"delete": "yes"})  # it does not have this tag
+    assert "are not included" not in (text := text_of(await campaign.get(path))) and "deleted link" not in text
     await campaign.post("/ui/links/cat", data={"delete": "yes"})
-    deleted = await campaign.get(follow(await campaign.get("/ui/tags/spring sale"), "Search deleted links"))
-    assert 'aria-label="Restore cat"' in deleted.text
+    page = await campaign.get(path)
+    assert "1 deleted link is not included." in text_of(page).partition("Clicks by people")[0]
+    assert 'aria-label="Restore cat"' in (await campaign.get(follow(page, "Show it"))).text
+
+
+async def test_the_page_of_a_tag_gives_no_number_for_many_deleted_links(
+    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(group_pages, "_MAX_DELETED_LINKS", 1)
+    await campaign.post("/ui/links/cat", data={"delete": "yes"})
+    assert "Deleted links are not included." in text_of(await campaign.get("/ui/tags/spring sale"))
+
+
+@pytest.mark.parametrize("error", [StoreUnavailable("No answer."), TimeoutError()])
+async def test_the_page_of_a_tag_works_if_its_deleted_links_cannot_be_counted(
+    campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, error: Exception
+) -> None:
+    monkeypatch.setattr(LinkService, "count", AsyncMock(side_effect=error))
+    page = await campaign.get("/ui/tags/spring sale?period=7d")
+    assert "Deleted links are not included." in text_of(page)
+    assert figures(page)["Clicks by people"] == "21"
 
 
 async def test_a_tag_on_the_page_of_a_link_leads_to_the_report_of_the_tag(campaign: httpx.AsyncClient) -> None:

@@ -16,8 +16,9 @@ from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService
 from urlshortener.analytics.time_series import MAX_BUCKETS
-from urlshortener.errors import NotFound
+from urlshortener.errors import NotFound, Unavailable
 from urlshortener.links.link import Link
+from urlshortener.links.selection import DELETED, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.tags import MAX_TAG_LENGTH, TagSummary, normalise_tag
 from urlshortener.messages import Message
@@ -46,6 +47,8 @@ _TABLES = {"links": table_by_link, "utm_source": table_by_source}  # by the quer
 _FILE_NAMES = {"links": ("clicks", "by", "link"), "utm_source": ("clicks", "by", "utm", "source")}
 _SUGGESTED_TAGS = 100
 _TAGS_ON_A_PAGE = 50
+_MAX_DELETED_LINKS = 100  # counting stops here
+_MAX_COUNT_SECONDS = 1.0
 
 
 class GroupPages:
@@ -172,7 +175,7 @@ class GroupPages:
         links = await find_links(self._links, principal, clicks.top_links if clicks else ())
         other_view = self._clicks.in_other_zone(view, zone)
         part = await render_clicks(view, clicks, explanation, zone, other_view=other_view, links=links)
-        return await self._respond(request, view, group, part, links)
+        return await self._respond(request, principal, view, group, part=part, links=links)
 
     async def _show_totals(self, request: Request, principal: Principal, view: View, group: LinkGroup) -> Response:
         """Like `_show`, for the totals of the links with a tag. They have no graph and no breakdowns."""
@@ -186,10 +189,17 @@ class GroupPages:
         ranking = dict(islice(totals.items(), MAX_RANKED_LINKS))
         links = await find_links(self._links, principal, ranking)
         part = await render_totals(view, sum(totals.values()), ranking, links)
-        return await self._respond(request, view, group, part, links)
+        return await self._respond(request, principal, view, group, part=part, links=links)
 
     async def _respond(
-        self, request: Request, view: View, group: LinkGroup | None, part: str, links: Mapping[str, Link]
+        self,
+        request: Request,
+        principal: Principal,
+        view: View,
+        group: LinkGroup | None,
+        *,
+        part: str,
+        links: Mapping[str, Link],
     ) -> Response:
         if is_partial(request):
             return refresh(request, part)
@@ -202,12 +212,25 @@ class GroupPages:
             periods={**self._clicks.group_periods(), ALL_TIME: Message("All time")} if group else PERIODS,
             days=self._clicks.available_days(is_group=group is not None, zone=view.zone),
             group=group,
+            deleted_count=await self._count_deleted(principal, group) if group else 0,
             is_period_replaced=group is not None and self._clicks.is_too_old_for_groups(request.query_params),
             is_renamed="renamed" in request.query_params,
             is_editing="edit" in request.query_params,
             campaign_link=group and find_campaign_link(links.values(), group.tag),
             all_links=ListView(),
         )
+
+    async def _count_deleted(self, principal: Principal, group: LinkGroup) -> int | None:
+        """Return how many deleted links have the tag, or None if counting them would take too long."""
+        if group.is_capped:
+            return None
+        selection = LinkFilter(tag=group.tag, state=DELETED)
+        try:
+            async with asyncio.timeout(_MAX_COUNT_SECONDS):
+                count = await self._links.count(principal, selection, _MAX_DELETED_LINKS)
+        except (TimeoutError, Unavailable):
+            return None
+        return count if count < _MAX_DELETED_LINKS else None
 
     async def _download(self, request: Request, principal: Principal, view: View, group: LinkGroup | None) -> Response:
         """Send the table that the query parameter `csv` names."""
