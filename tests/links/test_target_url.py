@@ -217,3 +217,13 @@ def test_an_unsafe_stored_target_is_never_sent(text: str) -> None:
 
 def test_spaces_in_a_telephone_number_are_escaped() -> None:
     assert normalise_url("tel:+1 202 555", {"tel"}) == "tel:+1%20202%20555"
+
+
+@pytest.mark.parametrize(
+    ("text", "ending"),
+    [("htps://example.com/", ", not htps://."), ("localhost:8080/a", "."), ("a" * 17 + "://example.com/", ".")],
+)
+def test_the_error_repeats_a_mistyped_scheme(text: str, ending: str) -> None:
+    with pytest.raises(InvalidUrl) as raised:
+        normalise_url(text)
+    assert raised.value.message == f"The URL must start with https:// or http://{ending}"

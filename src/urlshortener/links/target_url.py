@@ -40,6 +40,7 @@ _ASCII_DOMAIN = re.compile(r"[a-z0-9_-]+(?:\.[a-z0-9_-]+)+")
 _IPV4 = re.compile(r"(?:[0-9]+\.){3}[0-9]+")
 _MAX_HOST_LENGTH = 248  # so that the searched text, the first 256 characters of a URL, contains the whole host
 _MAX_LABEL_LENGTH = 63
+_MAX_SHOWN_SCHEME_LENGTH = 16
 
 
 def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
@@ -60,7 +61,7 @@ def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
         raise _unparsable(text, schemes) from None
     scheme = href.partition(":")[0]
     if scheme not in schemes or scheme in UNSAFE_SCHEMES:
-        raise _missing_scheme(schemes)
+        raise _missing_scheme(schemes, scheme if href.startswith(f"{scheme}://") else "")
     if scheme in DEFAULT_SCHEMES:
         _check_host(href)
     else:  # the parser keeps the spaces in a URL such as `tel:+1 202 555`
@@ -145,10 +146,16 @@ def _unparsable(text: str, schemes: Collection[str]) -> InvalidUrl:
     return _missing_scheme(schemes)
 
 
-def _missing_scheme(schemes: Collection[str]) -> InvalidUrl:
+def _missing_scheme(schemes: Collection[str], found: str = "") -> InvalidUrl:
+    """List the allowed schemes. Also repeat the one that was found, so that a typo such as `htps` stands out."""
     allowed = sorted(set(schemes) - UNSAFE_SCHEMES, reverse=True)
     starts = [f"{scheme}://" if scheme in DEFAULT_SCHEMES else f"{scheme}:" for scheme in allowed]
-    return InvalidUrl(Message("The URL must start with %(schemes)s.", schemes=reduce(_either, starts)))
+    expected = reduce(_either, starts)
+    if 0 < len(found) <= _MAX_SHOWN_SCHEME_LENGTH:
+        return InvalidUrl(
+            Message("The URL must start with %(schemes)s, not %(found)s.", schemes=expected, found=f"{found}://")
+        )
+    return InvalidUrl(Message("The URL must start with %(schemes)s.", schemes=expected))
 
 
 def _either(first: str, second: str) -> str:
