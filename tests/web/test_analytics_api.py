@@ -222,6 +222,12 @@ async def test_an_invalid_breakdown_parameter_gets_a_422(analytics: httpx.AsyncC
     assert (await analytics.get(f"/api/v1/analytics/cat/breakdown?{query}")).status_code == 422
 
 
+async def test_the_error_for_an_empty_period_says_that_its_end_is_not_included(analytics: httpx.AsyncClient) -> None:
+    response = await analytics.get("/api/v1/analytics/summary?start=2026-11-22&end=2026-11-22")
+    assert response.status_code == 422
+    assert "end is not included" in response.json()["detail"]
+
+
 @pytest.mark.parametrize(
     ("zone", "status"), [("Z", 200), ("%2B00:00", 200), ("-08:00", 422), (".000%2B0900", 422), (",0\u221200:30", 422)]
 )

@@ -100,6 +100,8 @@ class Calendar:
 
         By default, the period ends today and is 30 days long. Raises InvalidParameter.
         """
+        if start is not None and start == end:
+            raise InvalidParameter(Message("end is not included, so it must be at least one day after start."), "end")
         today = self.today
         oldest = self.first_day
         end = min(end or today + _DAY, today + _DAY)
