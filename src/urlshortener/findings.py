@@ -7,6 +7,8 @@ from enum import Enum
 
 from urlshortener.messages import Message, with_plain_numbers
 
+BACKUP = Message("backup")
+"""The subject of the check that there is a recent backup."""
 MISSING_CLICKS = Message("missing clicks")
 """The subject of the check that every redirect was counted."""
 _COMMAND = re.compile(": `([^`]+)`(?: |$)")  # printed on its own line, so that it is easy to copy

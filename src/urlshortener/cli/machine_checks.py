@@ -13,7 +13,7 @@ from urlshortener.bootstrap import backends, folder_checks
 from urlshortener.bootstrap.backup import last_backup, suggest_folder
 from urlshortener.clock import utc_now
 from urlshortener.errors import ConfigError
-from urlshortener.findings import Finding, error, format_size, note, ok
+from urlshortener.findings import BACKUP, Finding, error, format_size, note, ok
 from urlshortener.messages import Message
 from urlshortener.settings import Settings
 
@@ -58,7 +58,7 @@ async def check_backup(settings: Settings) -> list[Finding]:
     folder = suggest_folder(settings)
     if folder is None or not backends.links_exist(settings):
         return []
-    subject, time = Message("backup"), await asyncio.to_thread(last_backup, settings)
+    subject, time = BACKUP, await asyncio.to_thread(last_backup, settings)
     command = _backup_command(settings, folder)
     advice = Message(
         "Make a backup every day, and copy it to another machine. "

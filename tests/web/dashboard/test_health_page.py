@@ -16,7 +16,7 @@ from starlette.requests import Request
 
 from tests.web.dashboard.pages import text_of
 from urlshortener.errors import StoreUnavailable
-from urlshortener.findings import MISSING_CLICKS, Finding, Level, error, note, ok
+from urlshortener.findings import BACKUP, MISSING_CLICKS, Finding, Level, error, note, ok
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard.health_page import HealthPage
 from urlshortener.web.dashboard.render import PRINCIPAL
@@ -161,6 +161,13 @@ async def test_backup_commands_are_shown_only_if_they_support_the_databases(fold
     commands = re.findall("-m urlshortener ([a-z]+)", text)
     assert commands == (["doctor", "backup", "restore"] if folder else ["doctor"])
     assert ("backup --keep 14 /data/backups" in text) == bool(folder)
+
+
+async def test_a_recent_backup_is_shown_before_the_warnings(
+    browser: httpx.AsyncClient, findings: list[Finding]
+) -> None:
+    findings += [note("clock", "not synchronised"), ok(BACKUP, "the last one was made today")]
+    assert "Backups: the last one was made today. No errors, but" in text_of(await browser.get("/ui/health"))
 
 
 async def test_with_a_warning_the_page_does_not_say_that_everything_works(

@@ -9,7 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import Unavailable
-from urlshortener.findings import MISSING_CLICKS, Finding, Level, note, ok
+from urlshortener.findings import BACKUP, MISSING_CLICKS, Finding, Level, note, ok
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.render import render
@@ -55,6 +55,7 @@ class HealthPage:
             "health.html",
             findings={level.name: [f for f in findings if f.level is level] for level in Level},
             no_clicks_missing=any(f.subject == MISSING_CLICKS and f.level is Level.OK for f in findings),
+            recent_backup=next((f for f in findings if f.subject == BACKUP and f.level is Level.OK), None),
             waiting=waiting,
             host=request.url.netloc,
             program=" ".join([*assignments, shlex.quote(sys.executable), "-m urlshortener"]),
