@@ -40,7 +40,7 @@ async def test_an_admin_sees_what_a_removed_person_has_changed(browser: httpx.As
     url = follow(await browser.get("/ui/people"), "Activity")
     [ana] = await people.list(ADMIN)
     removed = await browser.post("/ui/people", data={"remove": str(ana.id), "confirmed": "yes"}, follow_redirects=True)
-    assert follow(removed, "Activity") == url
+    assert follow(removed, "See and undo what they did") == url
 
     page = await browser.get(url)
     assert "target of cat (Mine) Before: https://example.com/ After: https://evil.example/" in text_of(page)
