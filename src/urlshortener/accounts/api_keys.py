@@ -167,6 +167,7 @@ class ApiKeys:
         """Revoke a key of the principal's space. It stops working within a second.
 
         Its unused invitations are cancelled, as described in `cancel_invitations`.
+        If it replaces one key and is replaced by another, the newer of these now replaces the older.
         Return False if there is no such key. Raises Forbidden.
         """
         principal.require(Role.ADMIN)
@@ -174,13 +175,15 @@ class ApiKeys:
         statement = update(api_keys).where(_is_not_revoked(id_, principal.space)).values(revoked_at=now)
 
         async def work(connection: AsyncConnection) -> bool:
-            name = await connection.scalar(statement.returning(api_keys.c.name))
-            if name is not None:
-                account = KEY_NAME_PREFIX + name
-                change = AccountChange(now, principal.name, Action.KEY_REVOKED, account, space=principal.space)
-                await record(connection, self._database, change)
-                await cancel_invitations(connection, change)
-            return name is not None
+            key = (await connection.execute(statement.returning(api_keys.c.name, api_keys.c.replaces))).first()
+            if key is None:
+                return False
+            await connection.execute(update(api_keys).filter_by(replaces=id_).values(replaces=key.replaces))
+            account = KEY_NAME_PREFIX + key.name
+            change = AccountChange(now, principal.name, Action.KEY_REVOKED, account, space=principal.space)
+            await record(connection, self._database, change)
+            await cancel_invitations(connection, change)
+            return True
 
         return await self._database.write(work)
 

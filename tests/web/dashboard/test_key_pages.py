@@ -104,7 +104,7 @@ async def test_a_key_is_replaced_by_one_with_the_same_role_and_lifetime(
     failed = await browser.post("/ui/keys", data={**form, "name": "ci"})
     assert "a replacement for the key “ci”. The old key keeps working" in text_of(failed)
     created = await browser.post("/ui/keys", data=form)
-    assert "the old key still works" in created.text and 'name="replaces"' not in created.text
+    assert "which still works" in created.text and 'name="replaces"' not in created.text
     [old] = re.findall('name="revoke" value="([^"]*)"[^>]*>Revoke the old key', created.text)
     assert "Revoke the key “ci …" in text_of(await browser.post("/ui/keys", data={"revoke": old}))
 
@@ -171,10 +171,22 @@ async def test_a_rotation_is_shown_until_one_of_its_keys_is_revoked(
     await keys.create(ADMIN, "ci", Role.EDITOR)
     await browser.post("/ui/keys", data=await replacement_form(browser, "ci"))
     text = text_of(await browser.get("/ui/keys"))
-    assert "“ci (2)” replaces “ci”, but the old key still works. Revoke it when" in text
+    assert "“ci (2)” replaces “ci”, which still works. Revoke the old key once" in text
     assert re.findall(r"(ci|ci \(2\)) …\w{4} replaced", text) == ["ci"]
     await keys.revoke(ADMIN, next(key.id for key in await keys.list(ADMIN) if key.name == revoked))
     assert not re.search(r"still works|…\w{4} replaced", text_of(await browser.get("/ui/keys")))
+
+
+@pytest.mark.parametrize(("revoked", "is_kept"), [("older", True), ("newest", False)])
+async def test_a_new_key_is_kept_on_the_page_unless_it_is_the_revoked_one(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock, revoked: str, is_kept: bool
+) -> None:
+    keys, ids = ApiKeys(sessions._database, clock), {}
+    for name in ("older", "newest"):
+        clock.advance(seconds=1)
+        ids[name] = (await keys.create(ADMIN, name, Role.EDITOR))[0].id
+    page = await browser.post("/ui/keys", data={"revoke": str(ids[revoked]), "confirmed": "yes"}, follow_redirects=True)
+    assert ('id="new-key" hx-preserve' in page.text) == is_kept
 
 
 async def test_the_page_does_not_suggest_revoking_a_key_whose_replacement_has_expired(
