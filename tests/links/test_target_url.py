@@ -221,7 +221,7 @@ def test_spaces_in_a_telephone_number_are_escaped() -> None:
 
 @pytest.mark.parametrize(
     ("text", "ending"),
-    [("htps://example.com/", ", not htps://."), ("localhost:8080/a", "."), ("a" * 17 + "://example.com/", ".")],
+    [("htps://example.com/", ", not 'htps://'."), ("localhost:8080/a", "."), ("a" * 17 + "://example.com/", ".")],
 )
 def test_the_error_repeats_a_mistyped_scheme(text: str, ending: str) -> None:
     with pytest.raises(InvalidUrl) as raised:

@@ -153,7 +153,7 @@ def _missing_scheme(schemes: Collection[str], found: str = "") -> InvalidUrl:
     expected = reduce(_either, starts)
     if 0 < len(found) <= _MAX_SHOWN_SCHEME_LENGTH:
         return InvalidUrl(
-            Message("The URL must start with %(schemes)s, not %(found)s.", schemes=expected, found=f"{found}://")
+            Message("The URL must start with %(schemes)s, not '%(found)s'.", schemes=expected, found=f"{found}://")
         )
     return InvalidUrl(Message("The URL must start with %(schemes)s.", schemes=expected))
 
