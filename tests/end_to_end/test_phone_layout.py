@@ -1,0 +1,44 @@
+"""The positions of controls on a phone."""
+
+from playwright.sync_api import Browser, Locator, expect
+
+from tests.end_to_end.browser import TARGET, check_accessibility, click, new_page, pages_of, shorten, sign_in
+from tests.end_to_end.systems import System
+
+PHONE = {"width": 360, "height": 740}
+
+
+def edge(element: Locator, side: str) -> float:
+    expect(element).to_be_visible()
+    return float(element.evaluate("(element, side) => element.getBoundingClientRect()[side]", side))
+
+
+def test_the_campaign_name_is_as_wide_as_the_source_and_the_medium(chromium: Browser, system: System) -> None:
+    with new_page(chromium, viewport=PHONE) as page:
+        sign_in(page, system)
+        page.fill("#url", TARGET)
+        page.get_by_text("Campaign (UTM)").click()
+        assert edge(page.locator("#utm_campaign"), "left") == edge(page.locator("#utm_source"), "left")
+        assert edge(page.locator("#utm_campaign"), "right") == edge(page.locator("#utm_medium"), "right")
+
+
+def test_the_tools_of_a_report_come_before_its_minor_figures(chromium: Browser, system: System) -> None:
+    with new_page(chromium, viewport=PHONE) as page:
+        sign_in(page, system)
+        click(system, shorten(page))
+        page.goto(f"{pages_of(system)}/ui/clicks")
+        page.get_by_text("Export & share").click(timeout=30_000)  # it appears once the click has been counted
+        assert edge(page.get_by_text("Share view"), "bottom") <= edge(page.get_by_text("Bots (not included)"), "top")
+
+
+def test_a_row_of_an_import_has_its_checkbox_and_short_labels_on_the_side(chromium: Browser, system: System) -> None:
+    with new_page(chromium, viewport=PHONE) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.fill("#table", "url,title\nexample.com/lunch,Lunch\nexample.com/dinner,Dinner")
+        page.locator("form:has(#table) button").last.click()
+        url, title = page.locator("#url-0"), page.locator("#title-0")
+        assert edge(page.get_by_label("Leave out, row 2"), "bottom") < edge(url, "top")
+        assert edge(title, "left") > edge(url, "left")
+        assert edge(title, "right") == edge(url, "right")
+        check_accessibility(page)
