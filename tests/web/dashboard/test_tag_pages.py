@@ -163,6 +163,13 @@ async def test_the_page_of_a_tag_mentions_its_deleted_links_before_the_numbers(
     assert 'aria-label="Restore cat"' in (await campaign.get(follow(page, "Show it"))).text
 
 
+async def test_a_tag_whose_links_are_all_deleted_leads_to_them(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="cat", tags="pets")
+    await browser.post("/ui/links/cat", data={"delete": "yes"})
+    deleted = await browser.get(follow(await browser.get("/ui/tags/pets"), "Search deleted links"))
+    assert 'aria-label="Restore cat"' in deleted.text
+
+
 async def test_the_page_of_a_tag_gives_no_number_for_many_deleted_links(
     campaign: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
