@@ -167,7 +167,7 @@ class ApiKeys:
         """Revoke a key of the principal's space. It stops working within a second.
 
         Its unused invitations are cancelled, as described in `cancel_invitations`.
-        If it replaces one key and is replaced by another, the newer of these now replaces the older.
+        Its replacements inherit its `replaces`, so an older key in the same chain is still marked as replaced.
         Return False if there is no such key. Raises Forbidden.
         """
         principal.require(Role.ADMIN)

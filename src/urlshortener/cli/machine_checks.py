@@ -58,7 +58,7 @@ async def check_backup(settings: Settings) -> list[Finding]:
     folder = suggest_folder(settings)
     if folder is None or not backends.links_exist(settings):
         return []
-    subject, time = BACKUP, await asyncio.to_thread(last_backup, settings)
+    time = await asyncio.to_thread(last_backup, settings)
     command = _backup_command(settings, folder)
     advice = Message(
         "Make a backup every day, and copy it to another machine. "
@@ -70,12 +70,12 @@ async def check_backup(settings: Settings) -> list[Finding]:
     )
     if time is None:
         description = Message("no backup has been made with `urlshortener backup` yet (other tools are not detected)")
-        return [note(subject, description, advice)]
+        return [note(BACKUP, description, advice)]
     age = utc_now() - time
     if age > _MAX_BACKUP_AGE:
-        return [note(subject, Message("the last one is %(days)s days old", days=age.days), advice)]
+        return [note(BACKUP, Message("the last one is %(days)s days old", days=age.days), advice)]
     # Still show the crontab line, because this backup may have been made by hand.
-    return [ok(subject, Message("the last one was made on %(day)s", day=time.date()), advice)]
+    return [ok(BACKUP, Message("the last one was made on %(day)s", day=time.date()), advice)]
 
 
 def _backup_command(settings: Settings, backup_folder: str) -> str:

@@ -61,7 +61,7 @@ def normalise_url(text: str, schemes: Collection[str] = DEFAULT_SCHEMES) -> str:
         raise _unparsable(text, schemes) from None
     scheme = href.partition(":")[0]
     if scheme not in schemes or scheme in UNSAFE_SCHEMES:
-        raise _missing_scheme(schemes, scheme if href.startswith(f"{scheme}://") else "")
+        raise _scheme_error(schemes, scheme if href.startswith(f"{scheme}://") else "")
     if scheme in DEFAULT_SCHEMES:
         _check_host(href)
     else:  # the parser keeps the spaces in a URL such as `tel:+1 202 555`
@@ -143,10 +143,10 @@ def _unparsable(text: str, schemes: Collection[str]) -> InvalidUrl:
         return InvalidUrl(Message("This is not a valid URL."))
     if not any(character in text.partition("?")[0] for character in ".:/"):  # adding a scheme would not help
         return InvalidUrl(Message("This is not a URL. Enter a URL such as https://example.com/page."))
-    return _missing_scheme(schemes)
+    return _scheme_error(schemes)
 
 
-def _missing_scheme(schemes: Collection[str], found: str = "") -> InvalidUrl:
+def _scheme_error(schemes: Collection[str], found: str = "") -> InvalidUrl:
     """List the allowed schemes. Also repeat the one that was found, so that a typo such as `htps` stands out."""
     allowed = sorted(set(schemes) - UNSAFE_SCHEMES, reverse=True)
     starts = [f"{scheme}://" if scheme in DEFAULT_SCHEMES else f"{scheme}:" for scheme in allowed]

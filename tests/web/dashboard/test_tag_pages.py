@@ -156,7 +156,8 @@ async def test_the_page_of_a_tag_mentions_its_deleted_links_before_the_numbers(
 ) -> None:
     path = f"/ui/tags/spring sale?period={period}"
     await campaign.post("/ui/links/fox", data={"delete": "yes"})  # it does not have this tag
-    assert "are not included" not in (text := text_of(await campaign.get(path))) and "deleted link" not in text
+    text = text_of(await campaign.get(path))
+    assert "deleted link" not in text.lower() and "are not included" not in text
     await campaign.post("/ui/links/cat", data={"delete": "yes"})
     page = await campaign.get(path)
     assert "1 deleted link is not included." in text_of(page).partition("Clicks by people")[0]

@@ -221,7 +221,7 @@ class GroupPages:
         )
 
     async def _count_deleted(self, principal: Principal, group: LinkGroup) -> int | None:
-        """Return how many deleted links have the tag, or None if counting them would take too long."""
+        """Return how many deleted links have the tag, or None if there are too many links or counting fails."""
         if group.is_capped:
             return None
         selection = LinkFilter(tag=group.tag, state=DELETED)
