@@ -1,21 +1,16 @@
 """Deployments of shortener-service and analytics-service: settings, probes, rollouts and shutdown."""
 
 import re
+from pathlib import Path
 
 import pytest
 
 from tests.kubernetes.manifests import Manifests, Object, pod_of, quantity
-from urlshortener.database.postgresql import READ_CONNECTIONS, WRITE_CONNECTIONS
+from urlshortener.database.postgresql import MAX_CONNECTIONS
 from urlshortener.settings import TABLE, Settings
 
 _SECRETS = {"shortener-service": {"ADMIN_TOKEN", "VISITOR_SECRET"}, "analytics-service": {"ADMIN_TOKEN"}}
 
-# The largest number of database connections of one pod. It reads from the primary and from a standby, and needs one
-# more connection to LISTEN for changes. Only the shortener also writes, and has a connection for slow queries.
-CONNECTIONS = {
-    "shortener-service": WRITE_CONNECTIONS + 2 * READ_CONNECTIONS + 2,
-    "analytics-service": 2 * READ_CONNECTIONS + 1,
-}
 # Connections of the operator and its exporter, and the three that PostgreSQL reserves for superusers.
 OTHER_CONNECTIONS = 6
 
@@ -153,7 +148,11 @@ def test_the_link_cache_uses_at_most_half_of_the_memory(pod: Object, settings: S
 def test_the_database_accepts_the_connections_of_all_pods_during_a_rollout(manifests: Manifests) -> None:
     """This must be true even if all pods are connected to the same instance."""
     needed = OTHER_CONNECTIONS
-    for service, connections in CONNECTIONS.items():
+    for service in ("shortener-service", "analytics-service"):
         surge = manifests.deployment(service)["spec"]["strategy"]["rollingUpdate"]["maxSurge"]
-        needed += (manifests.replicas(service)[1] + surge) * connections
+        needed += (manifests.replicas(service)[1] + surge) * MAX_CONNECTIONS
     assert needed <= int(manifests.postgresql["spec"]["postgresql"]["parameters"]["max_connections"])
+
+
+def test_the_documentation_has_the_number_of_connections() -> None:
+    assert f"at most {MAX_CONNECTIONS} connections" in (Path(__file__).parents[2] / "docs" / "sizing.md").read_text()

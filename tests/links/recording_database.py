@@ -30,6 +30,9 @@ class RecordingDatabase:
     async def read_slowly(self, work: Work[T]) -> T:
         return await self.read(work)
 
+    async def scan(self, work: Work[T]) -> T:
+        return await self.read(work)
+
     async def read_replica(self, work: Work[T]) -> T:
         return await self.read(work)
 

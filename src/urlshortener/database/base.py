@@ -38,9 +38,9 @@ class ChangeListener:
 class Database(Protocol):
     """Connections to one database.
 
-    `write`, `read` and `read_replica` call the function `work` with a connection, and return its result. They may call
-    `work` again, for example after a lost connection. They raise StoreUnavailable, OutcomeUnknown, RowRefused, and the
-    exceptions of `work`.
+    The methods that take a function `work` call it with a connection, and return its result. They may call it again,
+    for example after a lost connection. They raise StoreUnavailable, OutcomeUnknown, RowRefused, and the exceptions of
+    `work`.
     """
 
     has_replica: bool
@@ -98,8 +98,12 @@ class Database(Protocol):
     async def read_slowly(self, work: Callable[[AsyncConnection], Awaitable[Result]]) -> Result:
         """Run one statement on the primary that may take up to 4 s. It does not delay redirects.
 
-        Only one such statement runs at a time, and the others wait.
+        Only one such statement runs at a time, and the others wait. So it should usually take only milliseconds.
         """
+        ...
+
+    async def scan(self, work: Callable[[AsyncConnection], Awaitable[Result]]) -> Result:
+        """Like `read_slowly`, for a statement that may read a large part of a table. Only other scans wait for it."""
         ...
 
     async def read_replica(self, work: Callable[[AsyncConnection], Awaitable[Result]]) -> Result:

@@ -86,7 +86,8 @@ MIGRATE_PAUSE_SECONDS = 2.0  # between two attempts, so that queries that were b
 TABLE_LOCK_SECONDS = 0.5
 
 WRITE_CONNECTIONS = 4  # if this many commits hang, other writes have to wait
-READ_CONNECTIONS = 7
+READ_CONNECTIONS = 6  # to the primary, and as many to replicas
+MAX_CONNECTIONS = WRITE_CONNECTIONS + 2 * READ_CONNECTIONS + 3  # one each for slow reads, scans and notifications
 # After this time, a connection for reading from replicas is replaced. It may be connected to the primary, if no replica
 # was available when it was opened.
 REPLICA_CONNECTION_SECONDS = 300
@@ -159,15 +160,8 @@ class PostgresqlDatabase:
         limits = {"statement_timeout": "5s", "lock_timeout": "3s", "idle_in_transaction_session_timeout": "10s"}
         self._writers = _Pool("write", servers, HostRole.PRIMARY, WRITE_CONNECTIONS, limits)
         self._readers = _Pool("read", servers, HostRole.PRIMARY, READ_CONNECTIONS, READ_SETTINGS, autocommit=True)
-        self._slow_readers = _Pool(
-            "slow_read",
-            servers,
-            HostRole.PRIMARY,
-            1,
-            SLOW_READ_SETTINGS,
-            autocommit=True,
-            acquire_seconds=SLOW_READ_SECONDS,
-        )
+        self._slow_reader = _slow_pool("slow_read", servers)
+        self._scanner = _slow_pool("scan", servers)
         self._replicas = self._readers
         if read_servers is not None:
             # Without autocommit, `is_current` and the query are in one transaction. A pooler such as PgBouncer could
@@ -232,7 +226,10 @@ class PostgresqlDatabase:
         return await self._read(self._readers, work)
 
     async def read_slowly(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
-        return await self._read(self._slow_readers, work, SLOW_READ_SECONDS)
+        return await self._read(self._slow_reader, work, SLOW_READ_SECONDS)
+
+    async def scan(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
+        return await self._read(self._scanner, work, SLOW_READ_SECONDS)
 
     async def read_replica(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
         return await self._read(self._replicas, work)
@@ -263,8 +260,14 @@ class PostgresqlDatabase:
 
     async def close(self) -> None:
         await self._tasks.settle(SETTLE_SECONDS)
-        for pool in {self._writers, self._readers, self._slow_readers, self._replicas}:
+        for pool in {self._writers, self._readers, self._slow_reader, self._scanner, self._replicas}:
             await pool.close()
+
+
+def _slow_pool(name: str, servers: Servers) -> "_Pool":
+    return _Pool(
+        name, servers, HostRole.PRIMARY, 1, SLOW_READ_SETTINGS, autocommit=True, acquire_seconds=SLOW_READ_SECONDS
+    )
 
 
 @lru_cache

@@ -113,8 +113,8 @@ class SqliteDatabase:
         self._writer = _engine(path, 1, BUSY_SECONDS)
         _lock_at_begin(self._writer)
         self._readers = _read_engine(path, READERS, _SMALL_CACHE)
-        self._slow_reader = _read_engine(path, 1)
-        _limit_time(self._slow_reader)
+        self._slow_reader = _slow_engine(path)
+        self._scanner = _slow_engine(path)
         self._tasks = ShieldedTasks()
         self._listeners: list[ChangeListener] = []
 
@@ -180,21 +180,17 @@ class SqliteDatabase:
         return result
 
     async def read(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
-        error = StoreUnavailable(Message("The links database did not answer in time."))
-        return await self._tasks.run(self._read(self._readers, work), timeout_seconds=READ_SECONDS, timeout_error=error)
+        return await self._read(self._readers, work)
 
     async def read_slowly(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
-        error = StoreUnavailable(Message("The links database did not answer in time."))
-        return await self._tasks.run(
-            self._read(self._slow_reader, work), timeout_seconds=READ_SECONDS, timeout_error=error
-        )
+        return await self._read(self._slow_reader, work)
+
+    async def scan(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
+        return await self._read(self._scanner, work)
 
     async def _read(self, engine: AsyncEngine, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
-        try:
-            async with engine.connect() as connection:
-                return await work(connection)
-        except (DBAPIError, PoolTimeout) as error:
-            raise _unavailable(error) from error
+        error = StoreUnavailable(Message("The links database did not answer in time."))
+        return await self._tasks.run(_with_connection(engine, work), timeout_seconds=READ_SECONDS, timeout_error=error)
 
     async def read_replica(self, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
         return await self.read(work)
@@ -215,12 +211,19 @@ class SqliteDatabase:
 
     async def close(self) -> None:
         await self._tasks.settle(SETTLE_SECONDS)
-        await self._writer.dispose()
-        await self._readers.dispose()
-        await self._slow_reader.dispose()
+        for engine in (self._writer, self._readers, self._slow_reader, self._scanner):
+            await engine.dispose()
         if self._lock is not None:
             os.close(self._lock)
             self._lock = None
+
+
+async def _with_connection(engine: AsyncEngine, work: Callable[[AsyncConnection], Awaitable[T]]) -> T:
+    try:
+        async with engine.connect() as connection:
+            return await work(connection)
+    except (DBAPIError, PoolTimeout) as error:
+        raise _unavailable(error) from error
 
 
 @lru_cache
@@ -309,9 +312,9 @@ def _engine(path: Path, size: int, busy_seconds: float, *pragmas: str, **options
     return engine
 
 
-def _limit_time(engine: AsyncEngine) -> None:
-    """Interrupt each statement after READ_SECONDS. The engine must have only one connection."""
-    end = 0.0
+def _slow_engine(path: Path) -> AsyncEngine:
+    """Return a read-only engine with one connection. It interrupts each statement after READ_SECONDS."""
+    engine, end = _read_engine(path, 1), 0.0
 
     def begin(*_: object) -> None:
         nonlocal end
@@ -322,6 +325,7 @@ def _limit_time(engine: AsyncEngine) -> None:
 
     event.listen(engine.sync_engine, "connect", prepare)
     event.listen(engine.sync_engine, "before_cursor_execute", begin)
+    return engine
 
 
 def _enable_wal(cursor: Any) -> None:

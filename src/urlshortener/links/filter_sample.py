@@ -133,6 +133,12 @@ class FilterSample:
         min_share = min(max(2 * self.rest_share, RARE), _MIN_SHARE_FOR_SCAN)
         return frozenset(term for term, share in self.term_shares.items() if share >= min_share)
 
+    @property
+    def reads_many_links(self) -> bool:
+        """Whether finding all matches may read a large part of the links."""
+        looked_up = self.term_shares.keys() - self.terms_to_check
+        return min((self.term_shares[term] for term in looked_up), default=self.rest_share) >= RARE
+
 
 def texts_to_expand(conditions: FilterConditions, sampled: Sequence[SampledLink]) -> Sequence[str]:
     """Choose the short words to look up together with the other terms. Return their spellings that need `expand`.

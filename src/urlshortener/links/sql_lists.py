@@ -97,15 +97,14 @@ class SqlLinkLists:
     async def _look_up(self, query: ListQuery, sample: FilterSample) -> _Found:
         """Read a page with the indexes of the filter. In the default order, try the newest matches first."""
         for conditions in _searches_of_newest_links(query, sample):
-            rows = await self._read_matches(query, conditions, sample, with_total=True)
+            rows = await self._read(_select_page(query, conditions, sample, with_total=True))
             if len(rows) == query.limit:
                 return _Found(rows, min_total=rows[0].total if query.is_sorted else 0)
-        conditions = await self._for_all_matches(sample)
-        if sample.matching_share or not query.is_sorted or query.after:
-            return _Found(await self._read_matches(query, conditions, sample))
         # Counting a few matches while sorting them is faster than finding them again for the total.
-        rows = await self._read_matches(query, conditions, sample, with_total=True)
-        return _Found(rows, rows[0].total if rows else 0)
+        with_total = query.is_sorted and not query.after and not sample.matching_share
+        statement = _select_page(query, await self._for_all_matches(sample), sample, with_total=with_total)
+        rows = await self._read(statement, is_scan=sample.reads_many_links)
+        return _Found(rows, rows[0].total if rows else 0) if with_total else _Found(rows)
 
     async def _scan_first_links(self, query: ListQuery, sample: FilterSample) -> Rows | None:
         """Check links in the order of the list. Return None if too few of them match to fill the page."""
@@ -139,16 +138,9 @@ class SqlLinkLists:
         if query.sort == CREATED:  # a lookup of the newest matches is faster than a longer scan
             return None
         # The rest of the range may be short, for example because few links have clicks.
-        is_long = await self._read(part.select_last_key(1 + int(sample.matching_share * _FULL_SORT_COST)))
-        return None if is_long else [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)))]
-
-    async def _read_matches(
-        self, query: ListQuery, conditions: Conditions, sample: FilterSample, *, with_total: bool = False
-    ) -> Rows:
-        if not query.is_sorted:
-            return await self._read(select(*query.columns).where(*conditions).limit(query.limit))
-        is_rare = sample.matching_share < RARE
-        return await self._read(sorting_statement(query, conditions, is_rare=is_rare, with_total=with_total))
+        if await self._read(part.select_last_key(1 + int(sample.matching_share * _FULL_SORT_COST))):
+            return None
+        return [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)), is_scan=True)]
 
     async def _read_in_order(self, query: ListQuery, conditions: Conditions, *, is_fast: bool = False) -> Rows:
         rows: Rows = []
@@ -170,10 +162,11 @@ class SqlLinkLists:
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
         if conditions.needs_only_link_tags:
-            return await self._count(tagged_codes_statement(conditions), limit)
+            return await self._count(tagged_codes_statement(conditions), limit, is_scan=limit is None)
         if limit is None:
             sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions)
-            return await self._count(_select_matches(await self._for_all_matches(sample)))
+            matches = _select_matches(await self._for_all_matches(sample))
+            return await self._count(matches, is_scan=sample.reads_many_links)
         if conditions.terms:
             return len(await self.find_codes(selection, limit))
         if conditions.can_use_unclicked_table:  # stale rows are rare, and verifying each row would be slow
@@ -211,13 +204,21 @@ class SqlLinkLists:
     def _conditions(self, selection: LinkFilter) -> FilterConditions:
         return FilterConditions(self._database, selection, self._now())
 
-    async def _count(self, rows: Select[Any], limit: int | None = None) -> int:
-        ((count,),) = await self._read(count_statement(rows, limit))
+    async def _count(self, rows: Select[Any], limit: int | None = None, *, is_scan: bool = False) -> int:
+        ((count,),) = await self._read(count_statement(rows, limit), is_scan=is_scan)
         return int(count)
 
-    async def _read(self, statement: Executable, *, is_fast: bool = False) -> Rows:
-        read = self._database.read if is_fast else self._database.read_slowly
-        return await read(partial(self._statements.fetch_all, statement=statement))
+    async def _read(self, statement: Executable, *, is_fast: bool = False, is_scan: bool = False) -> Rows:
+        work = partial(self._statements.fetch_all, statement=statement)
+        if is_scan:
+            return await self._database.scan(work)
+        return await (self._database.read(work) if is_fast else self._database.read_slowly(work))
+
+
+def _select_page(query: ListQuery, conditions: Conditions, sample: FilterSample, *, with_total: bool) -> Select[Any]:
+    if not query.is_sorted:
+        return select(*query.columns).where(*conditions).limit(query.limit)
+    return sorting_statement(query, conditions, is_rare=sample.matching_share < RARE, with_total=with_total)
 
 
 def _select_matches(conditions: Conditions) -> Select[Any]:

@@ -20,7 +20,7 @@ _MAX_LINKS_PER_PAGE = 10_000
 async def read_counts(database: Database, limit: int, space: str) -> Sequence[TagCount]:
     """Implements `LinkRepository.tags`."""
     statement = _count_by_tag(space).order_by(func.count().desc(), link_tags.c.tag).limit(limit)
-    return [TagCount(*row) for row in await database.read_slowly(partial(fetch_all, statement=statement))]
+    return [TagCount(*row) for row in await database.scan(partial(fetch_all, statement=statement))]
 
 
 async def read_summaries(database: Database, first: str, limit: int, space: str) -> Sequence[TagSummary]:

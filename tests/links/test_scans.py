@@ -1,0 +1,91 @@
+"""A search that reads many links does not delay other lists and pages."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from unittest.mock import AsyncMock
+from uuid import UUID
+
+import pytest
+
+from tests.links.stores import draft, migrated_database, opened
+from urlshortener.database.base import Database
+from urlshortener.links.filter_sample import SAMPLE_SIZE
+from urlshortener.links.history import ActivityFilter
+from urlshortener.links.selection import CLICKS, CREATED, DELETED, DISABLED, LinkFilter
+from urlshortener.links.sql_repository import SqlLinkRepository
+
+_LIMIT = 25
+
+
+@pytest.fixture(params=["sqlite", "postgresql"])
+async def database(request: pytest.FixtureRequest, tmp_path: Path) -> Database:
+    return await migrated_database(request.param, request, tmp_path)
+
+
+@pytest.fixture
+async def store(database: Database) -> AsyncIterator[SqlLinkRepository]:
+    """Half of the links have the tag `summer`. The others have `winter`, and are disabled. One more has `giraffe`."""
+    tags = [*["summer", "winter"] * (SAMPLE_SIZE // 2), "giraffe"]
+    async with opened(SqlLinkRepository(database)) as store:
+        await store.add_many(
+            [draft(f"code{n}", id=UUID(int=n), tags=(tag,), enabled=tag != "winter") for n, tag in enumerate(tags)]
+        )
+        yield store
+
+
+@asynccontextmanager
+async def _during_a_scan(database: Database) -> AsyncIterator[None]:
+    started, may_end = asyncio.Event(), asyncio.Event()
+
+    async def work(_: object) -> None:
+        started.set()
+        await may_end.wait()
+
+    scan = asyncio.create_task(database.scan(work))
+    await asyncio.wait_for(started.wait(), 10)
+    try:
+        yield
+    finally:
+        may_end.set()
+        await scan  # raises an error if the block has waited for the time limit of the scan
+
+
+async def test_usual_lists_do_not_wait_for_a_scan(database: Database, store: SqlLinkRepository) -> None:
+    async with _during_a_scan(database):
+        rare = await store.page(_LIMIT, None, LinkFilter("giraffe", space=""), CLICKS)
+        common = await store.page(_LIMIT, None, LinkFilter("summer", space=""), CREATED)
+        total = await store.count(LinkFilter("summer", space=""), _LIMIT)
+        tagged = await store.find_codes(LinkFilter(tag="summer", space=""), _LIMIT, CLICKS)
+        deleted = await store.count(LinkFilter(tag="summer", space="", state=DELETED), _LIMIT)
+        activity = await store.activity(ActivityFilter(), _LIMIT)
+    assert (len(rare.links), deleted) == (1, 0)
+    assert len(common.links) == total == len(tagged) == len(activity) == _LIMIT
+
+
+@pytest.mark.parametrize(
+    "selection",
+    [
+        LinkFilter("summer", tag="winter", space=""),
+        LinkFilter("summer", state=DISABLED, space=""),
+        LinkFilter("u", state=DISABLED, space=""),
+    ],
+)
+async def test_a_search_for_common_values_that_never_occur_together_is_a_scan(
+    database: Database, store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, selection: LinkFilter
+) -> None:
+    monkeypatch.setattr(database, "scan", scan := AsyncMock(wraps=database.scan))
+    assert not (await store.page(_LIMIT, None, selection, CLICKS)).links
+    scan.assert_awaited_once()
+
+
+async def test_exact_totals_of_many_links_are_scans(
+    database: Database, store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(database, "scan", scan := AsyncMock(wraps=database.scan))
+    assert await store.count(LinkFilter(space=""), None) == SAMPLE_SIZE + 1
+    assert await store.count(LinkFilter("summer", space=""), None) == SAMPLE_SIZE // 2
+    assert await store.count(LinkFilter(tag="summer", space=""), None) == SAMPLE_SIZE // 2
+    assert len(await store.tags(_LIMIT)) == 3
+    assert scan.await_count == 4
