@@ -23,6 +23,7 @@ from bench.harness.page_views import (
     REDIRECTS_PER_SECOND,
     compare_redirects,
     compare_redirects_with_download,
+    repeated_requests,
 )
 from bench.harness.response_times import p95, response_ms, signed_in
 from bench.harness.results import Goal
@@ -47,6 +48,7 @@ INTERPRETATION = (
     "sends every few seconds. "
     "`Different searches` are parts of the code, tags or target of random links. `Different views` combine such a "
     "search, the tag of a random link, a state and an order at random. Each of the other rows repeats one request. "
+    "`During a slow search`, another user repeats the search that matches 1 link in 4, without a pause. "
     "A filtered list reads a sample of links at most once a minute, which is too rare to affect its p95. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
     "a second. With SQLite, one process on one core does everything. With PostgreSQL, analytics-service serves the "
@@ -103,6 +105,11 @@ _SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
     "links without clicks, and a character that begins 256 trigrams": "/ui?q=-&state=unclicked",
     "links without clicks, and a search for 60,000 links with clicks": "/ui?q=campaign&state=unclicked",
 }
+_PAGES_DURING_SLOW_SEARCH = {
+    "a search": "/ui?q=imported",
+    "clicks of a tag": f"/ui/tags/{_TAG}",
+    "activity": "/ui/activity",
+}
 _FEW_UNCLICKED_PAGES = {
     "links without clicks, if only 1 in 1,000 has none": "/ui?state=unclicked",
     "a search that matches all of these links": "/ui?state=unclicked&q=newsletter",
@@ -144,6 +151,8 @@ def _measure_all(run: Run, database: str, api: Service, pages: Service, count: i
     _measure_searches(run, database, api, count)
     _measure(run, f"{database}, page", pages, _pages(count), _FAST_MS)
     _measure(run, f"{database}, page", pages, _SLOWEST_PAGES, _FAST_MS)
+    with repeated_requests(pages, next(iter(_SLOWEST_PAGES.values()))):
+        _measure(run, f"{database}, page during a slow search", pages, _PAGES_DURING_SLOW_SEARCH, _FAST_MS)
     download = {"clicks by link and day, 1,000 links": f"/ui/tags/{_LARGE_TAG}?csv=links"}
     _measure(run, f"{database}, download", pages, download, _SLOW_MS)
     _measure_views(run, database, api, pages, count)

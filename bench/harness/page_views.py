@@ -5,6 +5,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, nullcontext
 from functools import partial
 
 import httpx
@@ -35,6 +36,25 @@ def compare_redirects_with_download(run: Run, what: str, shortener: Service, pag
     _compare(run, f"{what}: redirects during a download", shortener, pages, download, baseline_name="without it")
 
 
+@contextmanager
+def repeated_requests(pages: Service, path: str) -> Iterator[None]:
+    """Request a page again and again in another thread, until the block ends."""
+    with signed_in(pages.urls[0]) as client, _in_background(partial(_repeat, path), client):
+        yield
+
+
+@contextmanager
+def _in_background(work: _Work, client: httpx.Client) -> Iterator[None]:
+    ended = threading.Event()
+    with ThreadPoolExecutor(1) as executor:
+        working = executor.submit(work, client, ended)
+        try:
+            yield
+        finally:
+            ended.set()
+        working.result()
+
+
 def _compare(run: Run, what: str, shortener: Service, pages: Service, work: _Work, *, baseline_name: str) -> None:
     seconds = run.effort.seconds
     # The load generator shares its core with the client for the pages, whose work must not count as a delay.
@@ -42,15 +62,10 @@ def _compare(run: Run, what: str, shortener: Service, pages: Service, work: _Wor
     waits: dict[bool, list[open_loop.Waits]] = {False: [], True: []}
     # This fills the cache. A higher rate would leave events to be counted during the measurement.
     redirect(per_second=2 * REDIRECTS_PER_SECOND, seconds=2 * seconds)
-    with signed_in(pages.urls[0]) as client, ThreadPoolExecutor(1) as beside:
+    with signed_in(pages.urls[0]) as client:
         for has_work in run.alternate(one=False, other=True):
-            ended = threading.Event()
-            working = beside.submit(work if has_work else lambda *_: None, client, ended)
-            try:
+            with _in_background(work, client) if has_work else nullcontext():
                 waits[has_work].append(redirect(per_second=REDIRECTS_PER_SECOND, seconds=seconds))
-            finally:
-                ended.set()
-            working.result()
     errors = sum(each.errors for each in (*waits[False], *waits[True]))
     run.check(f"{what}: {errors} failed", holds=not errors)
     for name, field in _LATENCIES.items():
@@ -70,6 +85,11 @@ def _view(views: Iterator[tuple[str, str]], client: httpx.Client, ended: threadi
         response_ms(client, path)
         if ended.wait(max(0, next_at - time.monotonic())):
             return
+
+
+def _repeat(path: str, client: httpx.Client, ended: threading.Event) -> None:
+    while not ended.is_set():
+        response_ms(client, path)
 
 
 def _download(path: str, client: httpx.Client, ended: threading.Event) -> None:
