@@ -287,7 +287,7 @@ async def test_tags_are_listed_by_name(store: SqlLinkRepository) -> None:
     assert await names("", 10, "team") == ["ab", "other space"]
 
 
-async def test_the_clicks_of_the_smallest_tags_are_added_up(
+async def test_the_clicks_of_small_tags_are_added_up(
     store: SqlLinkRepository, connections: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tags = {"ant": ("a", "b"), "bee": ("a", "b"), "cat": ("c",), "deleted": ("a",)}
@@ -299,7 +299,5 @@ async def test_the_clicks_of_the_smallest_tags_are_added_up(
     await LinkClicks(connections).save([LinkStats(code, count + 1, 1, 0, NOW) for code, count in clicks.items()])
     a, b, c = TagSummary("a", 2, 3), TagSummary("b", 2, 3), TagSummary("c", 1, 0)
     assert await store.tag_summaries("", 10) == [a, b, c]
-    for limit, value in {"_MAX_LINKS_PER_TAG": 1, "_MAX_LINKS_PER_PAGE": 2}.items():
-        with monkeypatch.context() as patch:
-            patch.setattr(sql_tags, limit, value)
-            assert await store.tag_summaries("", 10) == [TagSummary("a"), TagSummary("b"), c]
+    monkeypatch.setattr(sql_tags, "_MAX_LINKS_PER_TAG", 1)
+    assert await store.tag_summaries("", 10) == [TagSummary("a"), TagSummary("b"), c]

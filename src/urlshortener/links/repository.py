@@ -195,7 +195,7 @@ class LinkRepository(Protocol):
     async def tag_summaries(self, first: str, limit: int, *, space: str = "") -> Sequence[TagSummary]:
         """Return at most `limit` tags in use, sorted by code points. Names before `first` are left out.
 
-        Unlike `tags`, this is fast even if many links have a tag. Only the tags with the fewest links have numbers.
+        Unlike `tags`, this is fast even if many links have a tag. Only tags with at most 500 links have numbers.
         """
         ...
 

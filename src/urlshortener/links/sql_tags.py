@@ -2,9 +2,8 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from functools import partial
-from itertools import accumulate
 
-from sqlalchemy import Select, Text, delete, func, literal, select, update
+from sqlalchemy import Select, Text, cast, delete, func, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.database.base import Database, fetch_all
@@ -12,49 +11,42 @@ from urlshortener.database.schema import created_tags, link_tags, renamed_tags
 from urlshortener.links.bulk_change import TagCount
 from urlshortener.links.tags import TagSummary
 
-# These limits keep a page of tags fast, even if PostgreSQL must read the rows because their clicks have just changed.
+# This limit keeps a page of tags fast, even if PostgreSQL must read the rows because their clicks have just changed.
 _MAX_LINKS_PER_TAG = 500
-_MAX_LINKS_PER_PAGE = 10_000
 
 
 async def read_counts(database: Database, limit: int, space: str) -> Sequence[TagCount]:
     """Implements `LinkRepository.tags`."""
-    statement = _count_by_tag(space).order_by(func.count().desc(), link_tags.c.tag).limit(limit)
+    counts = select(link_tags.c.tag, func.count()).where(link_tags.c.space == space).group_by(link_tags.c.tag)
+    statement = counts.order_by(func.count().desc(), link_tags.c.tag).limit(limit)
     return [TagCount(*row) for row in await database.scan(partial(fetch_all, statement=statement))]
 
 
 async def read_summaries(database: Database, first: str, limit: int, space: str) -> Sequence[TagSummary]:
     """Implements `LinkRepository.tag_summaries`."""
-    sizes = await read_sizes(database, first, limit, space)
-    summaries = {name: TagSummary(name) for name in sorted(sizes)}
-    if small := _smallest_tags(sizes):
-        statement = _count_by_tag(space).add_columns(func.sum(link_tags.c.clicks))
-        statement = statement.where(database.any_of(link_tags.c.tag, small))
-        totals = await database.read_slowly(partial(fetch_all, statement=statement))
-        summaries |= {name: TagSummary(name, count, int(clicks)) for name, count, clicks in totals}
-    return list(summaries.values())
+    return [
+        TagSummary(name, size, clicks) if size <= _MAX_LINKS_PER_TAG else TagSummary(name)
+        for name, size, clicks in await _read_totals(database, first, limit, space)
+    ]
 
 
 async def read_sizes(database: Database, first: str, limit: int, space: str) -> Mapping[str, int]:
     """Implements `LinkRepository.tag_sizes`."""
-    rows = await database.read_slowly(partial(fetch_all, statement=_sizes_statement(first, limit, space)))
-    return {row.name: row.size for row in rows}
+    return {name: size for name, size, _ in await _read_totals(database, first, limit, space)}
 
 
-def _smallest_tags(sizes: Mapping[str, int]) -> Sequence[str]:
-    names = sorted((name for name, size in sizes.items() if size <= _MAX_LINKS_PER_TAG), key=sizes.__getitem__)
-    totals = accumulate(sizes[name] for name in names)
-    return [name for name, total in zip(names, totals, strict=True) if total <= _MAX_LINKS_PER_PAGE]
+async def _read_totals(database: Database, first: str, limit: int, space: str) -> Sequence[tuple[str, int, int]]:
+    """Return the name, the number of links and the clicks of each tag, sorted by name."""
+    rows = await database.read_slowly(partial(fetch_all, statement=_totals_statement(first, limit, space)))
+    totals = ((name, *numbers.split()) for name, numbers in rows)
+    return sorted((name, int(size), int(clicks)) for name, size, clicks in totals)
 
 
-def _count_by_tag(space: str) -> Select[str, int]:
-    return select(link_tags.c.tag, func.count()).where(link_tags.c.space == space).group_by(link_tags.c.tag)
+def _totals_statement(first: str, limit: int, space: str) -> Select[str, str]:
+    """Select the tags in use, each with a text such as `2 15` (links and clicks).
 
-
-def _sizes_statement(first: str, limit: int, space: str) -> Select[str, int]:
-    """Select the tags in use, and how many links each has, up to one more than _MAX_LINKS_PER_TAG.
-
-    The statement skips from one name in the index to the next.
+    The statement skips from one name in the index to the next. For each tag, it reads at most one link more than
+    _MAX_LINKS_PER_TAG.
     """
     tag, is_in_space = link_tags.c.tag, link_tags.c.space == space
     lowest = select(func.min(tag, type_=Text).label("name")).where(is_in_space)
@@ -62,9 +54,11 @@ def _sizes_statement(first: str, limit: int, space: str) -> Select[str, int]:
     following = lowest.where(tag > names.c.name).scalar_subquery()
     names = names.union_all(select(following).where(names.c.name.is_not(None)))
     # The order keeps PostgreSQL from scanning the table if there are only a few large tags.
-    entries = select(literal(1)).where(is_in_space, tag == names.c.name).order_by(link_tags.c.clicks).correlate(names)
-    size = select(func.count()).select_from(entries.limit(_MAX_LINKS_PER_TAG + 1).subquery()).scalar_subquery()
-    return select(names.c.name, size.label("size")).where(names.c.name.is_not(None)).limit(limit)
+    entries = select(link_tags.c.clicks).where(is_in_space, tag == names.c.name).order_by(link_tags.c.clicks)
+    (clicks,) = entries.correlate(names).limit(_MAX_LINKS_PER_TAG + 1).subquery().c
+    # SQLite has no lateral joins, and a subquery for each number would read the rows twice.
+    numbers = select(cast(func.count(), Text) + " " + cast(func.sum(clicks), Text)).scalar_subquery()
+    return select(names.c.name, numbers).where(names.c.name.is_not(None)).limit(limit)
 
 
 async def read_tags(connection: AsyncConnection, space: str) -> Sequence[str]:
