@@ -73,6 +73,20 @@ async def test_a_replaced_invitation_says_what_to_do(browser: httpx.AsyncClient,
     assert page.status_code == 410 and 'type="password"' not in page.text
 
 
+async def test_going_back_to_an_accepted_invitation_says_who_is_signed_in(
+    visitor: httpx.AsyncClient, people: People
+) -> None:
+    link = f"/ui/invitation/{await people.invite(ADMIN, ANA)}"
+    await visitor.post(link, data={"password": PASSWORD})
+    page = await visitor.get(link)
+    assert "<h1>You are already signed in</h1>" in page.text
+    assert follow(page, f"Continue as {ANA}") == "/ui"
+    not_saved = await visitor.post(link, data={"password": "another password"})
+    visitor.cookies.clear()
+    for page in (not_saved, await visitor.get(link)):
+        assert "<h1>This invitation or reset link no longer works</h1>" in page.text
+
+
 async def test_the_page_shows_when_somebody_was_last_active(browser: httpx.AsyncClient, people: People) -> None:
     await people.invite(ADMIN, "bo@example.org")
     await sign_in(browser, people, Role.ADMIN)

@@ -187,7 +187,11 @@ class SignIn:
 
     async def _show_invitation(self, request: Request) -> Response:
         """Show a form for a new password. The invitation remains valid, because mail scanners open every link."""
-        return await self._invitation_page(request.path_params["token"])
+        token = request.path_params["token"]
+        if await self._people.find_invited(token) is None and (principal := await self._find_principal(request)):
+            # Usually, this person has just accepted the invitation and pressed Back.
+            return await render("already_signed_in.html", status=410, brand=self._brands.current, name=principal.name)
+        return await self._invitation_page(token)
 
     async def _accept_invitation(self, request: Request) -> Response:
         self.check_same_origin(request)
