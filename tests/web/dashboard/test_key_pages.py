@@ -9,10 +9,10 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.dashboard.pages import follow, shorten, text_of
+from tests.web.dashboard.pages import ANA, follow, shorten, text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.sessions import Sessions
-from urlshortener.principal import ADMIN, Role
+from urlshortener.principal import ADMIN, Principal, Role
 
 
 def arguments_of(command: str) -> list[str]:
@@ -126,6 +126,31 @@ async def test_a_replacement_does_not_get_the_name_of_a_revoked_key(browser: htt
     await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"})
     await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
     assert (await replacement_form(browser, "ci"))["name"] == "ci (3)"
+
+
+async def test_going_back_to_the_form_says_that_the_key_has_been_replaced(browser: httpx.AsyncClient) -> None:
+    await browser.post("/ui/keys", data={"name": "ci", "role": "viewer"})
+    form = await replacement_form(browser, "ci")
+    await browser.post("/ui/keys", data=form)
+    text = text_of(await browser.get("/ui/keys", params={"replaces": form["replaces"]}))
+    assert "“ci” has already been replaced by “ci (2)”. This form creates another replacement." in text
+
+
+async def test_the_creator_of_a_key_that_is_no_longer_shown_is_told_what_to_do(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
+) -> None:
+    advice = "If you did not copy it, revoke it"
+    assert advice not in (await browser.post("/ui/keys", data={"name": "ci", "role": "viewer"})).text
+    assert f"The key “ci” was created, but cannot be shown again. {advice}" in text_of(await browser.get("/ui/keys"))
+    assert advice not in (await browser.get("/ui/keys?cancelled")).text  # htmx keeps the key on this page
+    clock.advance(hours=1)
+    assert advice not in (await browser.get("/ui/keys")).text
+    keys = ApiKeys(sessions._database, clock)
+    await keys.create(Principal(ANA, Role.ADMIN), "of a colleague", Role.EDITOR)
+    used, _ = await keys.create(ADMIN, "used", Role.EDITOR)
+    keys.last_uses.add(used.id, clock.at)
+    await keys.last_uses.save()
+    assert advice not in (await browser.get("/ui/keys")).text
 
 
 async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncClient, clock: Clock) -> None:
