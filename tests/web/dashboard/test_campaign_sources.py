@@ -200,8 +200,8 @@ async def test_sources_with_one_link_each_have_no_table_of_trends(
     await create_clicked_links(browser, stats, clock, {"utm_source=mail": 2, "utm_source=radio": 1})
     await create_last_weeks_clicks(stats, clock, 1, 1)
     page = await browser.get("/ui/tags/sale?period=7d")
-    assert "#by-source" not in page.text
-    text = text_of(await browser.get(follow(page, "Show the trend of each source")))
+    assert "#by-source" not in page.text and "Show the trend of each source" not in page.text
+    text = text_of(await browser.get(follow(page, "Show the trend of each link")))
     assert "radio" in text and "Campaign source" not in text
 
 
