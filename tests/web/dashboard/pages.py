@@ -70,7 +70,7 @@ async def found(browser: httpx.AsyncClient, **query: str) -> list[str]:
 
 def follow(page: httpx.Response, text: str) -> str:
     """Return the URL of the links with this text below the navigation. They must all have the same one."""
-    [url] = set(re.findall(f'<a [^>]*href="([^"]+)"[^>]*>{text}</a>', page.text.rpartition("</header>")[2]))
+    [url] = set(re.findall(f'<a[^>]* href="([^"]+)"[^>]*>{text}</a>', page.text.rpartition("</header>")[2]))
     return html.unescape(str(url))
 
 

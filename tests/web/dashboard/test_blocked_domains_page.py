@@ -397,6 +397,20 @@ async def test_a_short_link_leads_to_the_form_for_its_domain(
     assert 'value="evil.example"' in (await submit(browser, domain="http://s.example/Bad")).text
 
 
+async def test_the_menu_of_a_row_leads_admins_to_the_form_for_its_domain(
+    browser: httpx.AsyncClient, people: People
+) -> None:
+    await shorten(browser, "https://login.evil.example/", code="bad")
+    await shorten(browser, "http://[2001:db8::1]/", code="six")
+    [url] = re.findall('data-href="([^"]+)">Block this domain', (await browser.get("/ui")).text)
+    page = await browser.get(url.format("bad"))
+    assert 'value="login.evil.example"' in page.text and listed(page) == []
+    assert "which cannot be blocked" in text_of(await browser.get(url.format("six")))
+    assert "No link has this code." in text_of(await browser.get(url.format("unknown")))
+    await sign_in(browser, people, Role.EDITOR)
+    assert "Block this domain" not in (await browser.get("/ui")).text
+
+
 async def test_unblocking_a_domain_names_subdomains_that_stay_blocked(browser: httpx.AsyncClient) -> None:
     for domain in ("login.evil.example", "evil.example", "notevil.example"):
         await submit(browser, domain=domain)

@@ -51,7 +51,12 @@ class BlockedDomainsPage:
         self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show the page. With the parameter `domain`, also say whether it is blocked, and how many links lead to it."""
+        """Show the page. With the parameter `domain`, also say whether it is blocked, and how many links lead to it.
+
+        With the code of a link in the parameter `link`, do the same for the domain of its target.
+        """
+        if code := request.query_params.get("link"):
+            return await self._show_for_link(request, principal, code)
         domain = ""
         with suppress(InvalidUrl):
             domain = _domain_in(request.query_params.get("domain", ""))
@@ -74,6 +79,15 @@ class BlockedDomainsPage:
         except InvalidRequest as error:
             return await self._page(request, principal, typed=typed, error=error)
         return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
+
+    async def _show_for_link(self, request: Request, principal: Principal, code: str) -> Response:
+        link = await self._links.find_ignoring_case(principal, code)
+        if link is None:
+            return await self._page(request, principal, error=NotFound(Message("No link has this code.")))
+        try:
+            return await self._page(request, principal, domain=_domain_of_target(link.target))
+        except InvalidUrl as error:
+            return await self._page(request, principal, error=error)
 
     async def _target_of_short_link(self, request: Request, principal: Principal, text: str) -> str:
         """Return where a short URL leads, or an empty string if the text is not the URL of a link.
