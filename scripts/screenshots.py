@@ -11,6 +11,7 @@ import random
 import shutil
 import signal
 import sqlite3
+import sys
 from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta
 from itertools import product
@@ -20,6 +21,7 @@ from typing import Any, NamedTuple
 import httpx
 from playwright.sync_api import Browser, Page, sync_playwright
 
+import urlshortener
 from tests.end_to_end.past_clicks import replace_clicks
 from tests.end_to_end.systems import API_KEY, WITH_KEY, Process
 from urlshortener.analytics.locations import Locations
@@ -187,12 +189,23 @@ def _save_whole_page(page: Page, path: Path) -> None:
     page.set_viewport_size(window)
 
 
+def _require_own_code() -> None:
+    """Exit if Python has imported the package from somewhere else, such as another checkout."""
+    source = Path(urlshortener.__file__).parents[1]
+    if source.resolve() != (ROOT / "src").resolve():
+        sys.exit(f"This Python uses the code in {source}, not in {ROOT / 'src'}. Run `make screenshots` in {ROOT}.")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--language", default="en", help="the language of the browser")
     parser.add_argument("--serve", action="store_true", help="take no screenshots, but keep the service running")
     arguments = parser.parse_args()
-    with contextlib.closing(Process("run", {} if arguments.serve else {"PUBLIC_URL": PUBLIC_URL})) as service:
+    _require_own_code()
+    settings = {"PYTHONPATH": str(ROOT / "src")}  # the service does not inherit this variable
+    if not arguments.serve:
+        settings["PUBLIC_URL"] = PUBLIC_URL
+    with contextlib.closing(Process("run", settings)) as service:
         start_with_examples(service)
         if arguments.serve:
             print(f"Open {service.urls[0]}/ui, and sign in with the key {API_KEY}. Press Ctrl-C to stop.", flush=True)
