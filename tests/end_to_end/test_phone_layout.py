@@ -22,6 +22,16 @@ def test_the_campaign_name_is_as_wide_as_the_source_and_the_medium(chromium: Bro
         assert edge(page.locator("#utm_campaign"), "right") == edge(page.locator("#utm_medium"), "right")
 
 
+def test_the_empty_form_for_a_new_link_leads_to_imports(chromium: Browser, system: System) -> None:
+    with new_page(chromium, viewport=PHONE) as page:
+        sign_in(page, system)
+        link = page.get_by_role("link", name="Create many links from a spreadsheet")
+        expect(link).to_be_in_viewport()
+        check_accessibility(page)
+        link.click()
+        expect(page.locator("#table")).to_be_visible()
+
+
 def test_the_tools_of_a_report_come_before_its_minor_figures(chromium: Browser, system: System) -> None:
     with new_page(chromium, viewport=PHONE) as page:
         sign_in(page, system)
