@@ -41,6 +41,19 @@ def test_the_tools_of_a_report_come_before_its_minor_figures(chromium: Browser, 
         assert edge(page.get_by_text("Share view"), "bottom") <= edge(page.get_by_text("Bots (not included)"), "top")
 
 
+def test_the_link_to_a_report_is_copied_with_two_taps(chromium: Browser, system: System) -> None:
+    with new_page(chromium, viewport=PHONE, permissions=["clipboard-read", "clipboard-write"]) as page:
+        sign_in(page, system)
+        click(system, shorten(page))
+        page.goto(f"{pages_of(system)}/ui/clicks")
+        page.get_by_text("Export & share").click(timeout=30_000)  # it appears once the click has been counted
+        button = page.get_by_role("button", name="Copy the link to this view")
+        expect(button).to_be_in_viewport(ratio=1)
+        button.click()
+        expect(page.get_by_role("button", name="Copied")).to_be_visible()
+        assert page.evaluate("navigator.clipboard.readText()") == page.url
+
+
 def test_a_row_of_an_import_has_its_checkbox_and_short_labels_on_the_side(chromium: Browser, system: System) -> None:
     with new_page(chromium, viewport=PHONE) as page:
         sign_in(page, system)

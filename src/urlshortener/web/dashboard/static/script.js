@@ -372,6 +372,14 @@ document.addEventListener("toggle", ({ target }) => {
   if (isOpenedByUser && target.matches("#downloads, #share")) target.lastElementChild.scrollIntoView({ block: "nearest" });
 }, true);
 
+// On phones, "Export & share" also opens "Share view", which saves a tap.
+document.addEventListener("click", ({ target }) => {
+  if (!target.matches("#extras:not([open]) > summary")) return;
+  const share = document.getElementById("share");
+  share.open = true;
+  setTimeout(() => share.lastElementChild.scrollIntoView({ block: "nearest" })); // after the browser has shown it
+});
+
 // Typing replaces the name of a tag, and the campaign source that was copied from another link, until they are edited.
 function selectOldText() {
   const field = document.querySelector(":is(#new-name, #utm_source[autofocus]):focus");
