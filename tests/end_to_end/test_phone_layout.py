@@ -3,6 +3,7 @@
 from playwright.sync_api import Browser, Locator, expect
 
 from tests.end_to_end.browser import TARGET, check_accessibility, click, new_page, pages_of, shorten, sign_in
+from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import System
 
 PHONE = {"width": 360, "height": 740}
@@ -52,6 +53,19 @@ def test_the_link_to_a_report_is_copied_with_two_taps(chromium: Browser, system:
         button.click()
         expect(page.get_by_role("button", name="Copied")).to_be_visible()
         assert page.evaluate("navigator.clipboard.readText()") == page.url
+
+
+def test_only_phones_show_the_sources_of_a_campaign_before_its_links(chromium: Browser, system: System) -> None:
+    for source in ("mail", "radio"):
+        click(system, create_link(system, f"https://example.com/?utm_source={source}", tags=["launch"]))
+    with new_page(chromium, viewport=PHONE) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/tags/launch")
+        sources, links = (page.locator("caption", has_text=text) for text in ("Campaign source", "Most clicked links"))
+        expect(page.locator(".figures .main dd")).to_have_text("2", timeout=30_000)
+        assert edge(sources, "top") < edge(links, "top")
+        page.set_viewport_size({"width": 1200, "height": 800})
+        assert edge(links, "left") < edge(sources, "left")
 
 
 def test_a_row_of_an_import_has_its_checkbox_and_short_labels_on_the_side(chromium: Browser, system: System) -> None:
