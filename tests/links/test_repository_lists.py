@@ -233,13 +233,14 @@ async def test_a_tag_does_not_match_parts_of_other_tags(
         assert await store.count(selection) == 2
 
 
+@pytest.mark.parametrize("word", ["word", "2027"])
 async def test_only_the_beginning_of_a_target_is_searched(
-    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
+    store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch, word: str
 ) -> None:
-    await store.add_many([draft(f"ends-{n}", "https://a.example/".ljust(n - 4, "x") + "word") for n in (256, 257)])
-    assert await store.count(LinkFilter("word")) == 1
+    await store.add_many([draft(f"ends-{n}", "https://a.example/".ljust(n - 4, "x") + word) for n in (256, 257)])
+    assert await store.count(LinkFilter(word)) == 1
     _scan_for_every_term(monkeypatch)
-    assert await store.count(LinkFilter("word")) == await store.count(LinkFilter("WORD")) == 1
+    assert await store.count(LinkFilter(word)) == await store.count(LinkFilter(word.upper())) == 1
 
 
 @pytest.mark.parametrize(

@@ -73,7 +73,11 @@ class PostgresqlSearch:
             return without_index(or_(is_in_title, _contains_in_any_case(text)))
         # This may be evaluated for every link, so it avoids two slow operations: `substr`, and the rules of a locale.
         is_short = func.octet_length(links.c.target) <= SEARCHED_LENGTH
-        searched = searched_text(case((is_short, links.c.target), else_=START_OF_TARGET))
+        target = case((is_short, links.c.target), else_=START_OF_TARGET)
+        if text.lower() == text.upper() and " " not in text:  # twice as fast, for example for Japanese or a number
+            columns = links.c.code, links.c.title, links.c.tags, target
+            return without_index(or_(*(func.strpos(each, text) > 0 for each in columns)))
+        searched = searched_text(target)
         is_in_target = and_(is_short, links.c.target.contains(text, autoescape=True))  # faster than converting the case
         contains = or_(is_in_target, func.strpos(func.lower(collate(searched, "C")), text.lower()) > 0)
         if "i" in text.lower():  # it is also the lower case of the Turkish İ
