@@ -411,6 +411,14 @@ async def test_the_menu_of_a_row_leads_admins_to_the_form_for_its_domain(
     assert "Block this domain" not in (await browser.get("/ui")).text
 
 
+async def test_the_menu_of_an_expired_link_offers_the_domain_of_its_target_after_expiry(
+    browser: httpx.AsyncClient, clock: Clock
+) -> None:
+    await shorten(browser, "good.example", code="old", expires_at=str(clock.at.date()), expired_url="evil.example")
+    clock.advance(days=1)
+    assert 'value="evil.example"' in (await browser.get(PAGE, params={"link": "old"})).text
+
+
 async def test_unblocking_a_domain_names_subdomains_that_stay_blocked(browser: httpx.AsyncClient) -> None:
     for domain in ("login.evil.example", "evil.example", "notevil.example"):
         await submit(browser, domain=domain)

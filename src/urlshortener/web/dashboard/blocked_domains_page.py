@@ -53,7 +53,7 @@ class BlockedDomainsPage:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the page. With the parameter `domain`, also say whether it is blocked, and how many links lead to it.
 
-        With the code of a link in the parameter `link`, do the same for the domain of its target.
+        With the code of a link in the parameter `link`, do the same for the domain to which it leads now.
         """
         if code := request.query_params.get("link"):
             return await self._show_for_link(request, principal, code)
@@ -81,13 +81,11 @@ class BlockedDomainsPage:
         return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
 
     async def _show_for_link(self, request: Request, principal: Principal, code: str) -> Response:
-        link = await self._links.find_ignoring_case(principal, code)
-        if link is None:
-            return await self._page(request, principal, error=NotFound(Message("No link has this code.")))
         try:
-            return await self._page(request, principal, domain=_domain_of_target(link.target))
-        except InvalidUrl as error:
+            domain = _domain_of_target(await self._target_of_short_link(request, principal, f"/{code}"))
+        except InvalidRequest as error:
             return await self._page(request, principal, error=error)
+        return await self._page(request, principal, domain=domain)
 
     async def _target_of_short_link(self, request: Request, principal: Principal, text: str) -> str:
         """Return where a short URL leads, or an empty string if the text is not the URL of a link.
