@@ -1,4 +1,4 @@
-"""A search that reads many links does not delay other lists and pages."""
+"""Ordinary lists and pages do not wait for a search that reads many links."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -8,12 +8,15 @@ from unittest.mock import AsyncMock
 from uuid import UUID
 
 import pytest
+import sqlalchemy as sa
 
-from tests.links.stores import draft, migrated_database, opened
+from tests.links.stores import draft, migrated_database, opened, write
 from urlshortener.database.base import Database
+from urlshortener.database.schema import links
+from urlshortener.links import sql_lists
 from urlshortener.links.filter_sample import SAMPLE_SIZE
 from urlshortener.links.history import ActivityFilter
-from urlshortener.links.selection import CLICKS, CREATED, DELETED, DISABLED, LinkFilter
+from urlshortener.links.selection import ACTIVE, CLICKS, CREATED, DELETED, DISABLED, LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
 
 _LIMIT = 25
@@ -52,15 +55,16 @@ async def _during_a_scan(database: Database) -> AsyncIterator[None]:
         await scan  # raises an error if the block has waited for the time limit of the scan
 
 
-async def test_usual_lists_do_not_wait_for_a_scan(database: Database, store: SqlLinkRepository) -> None:
+async def test_ordinary_lists_do_not_wait_for_a_scan(database: Database, store: SqlLinkRepository) -> None:
     async with _during_a_scan(database):
         rare = await store.page(_LIMIT, None, LinkFilter("giraffe", space=""), CLICKS)
         common = await store.page(_LIMIT, None, LinkFilter("summer", space=""), CREATED)
         total = await store.count(LinkFilter("summer", space=""), _LIMIT)
         tagged = await store.find_codes(LinkFilter(tag="summer", space=""), _LIMIT, CLICKS)
         deleted = await store.count(LinkFilter(tag="summer", space="", state=DELETED), _LIMIT)
+        exact_totals = [await store.count(LinkFilter(tag=tag, space=""), None) for tag in ("giraffe", "unused")]
         activity = await store.activity(ActivityFilter(), _LIMIT)
-    assert (len(rare.links), deleted) == (1, 0)
+    assert (len(rare.links), deleted, exact_totals) == (1, 0, [1, 0])
     assert len(common.links) == total == len(tagged) == len(activity) == _LIMIT
 
 
@@ -80,9 +84,19 @@ async def test_a_search_for_common_values_that_never_occur_together_is_a_scan(
     scan.assert_awaited_once()
 
 
+async def test_a_search_among_few_active_links_is_a_scan(
+    database: Database, store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await write(database, sa.update(links).values(enabled=links.c.code == "code0"))
+    monkeypatch.setattr(database, "scan", scan := AsyncMock(wraps=database.scan))
+    assert await store.count(LinkFilter("summer", state=ACTIVE, space=""), None) == 1
+    scan.assert_awaited_once()
+
+
 async def test_exact_totals_of_many_links_are_scans(
     database: Database, store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(sql_lists, "_FEW", _LIMIT)
     monkeypatch.setattr(database, "scan", scan := AsyncMock(wraps=database.scan))
     assert await store.count(LinkFilter(space=""), None) == SAMPLE_SIZE + 1
     assert await store.count(LinkFilter("summer", space=""), None) == SAMPLE_SIZE // 2

@@ -98,7 +98,7 @@ class Database(Protocol):
     async def read_slowly(self, work: Callable[[AsyncConnection], Awaitable[Result]]) -> Result:
         """Run one statement on the primary that may take up to 4 s. It does not delay redirects.
 
-        Only one such statement runs at a time, and the others wait. So it should usually take only milliseconds.
+        Only one such statement runs at a time, and the others wait. Use `scan` if it usually reads many rows.
         """
         ...
 

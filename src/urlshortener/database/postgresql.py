@@ -86,7 +86,7 @@ MIGRATE_PAUSE_SECONDS = 2.0  # between two attempts, so that queries that were b
 TABLE_LOCK_SECONDS = 0.5
 
 WRITE_CONNECTIONS = 4  # if this many commits hang, other writes have to wait
-READ_CONNECTIONS = 6  # to the primary, and as many to replicas
+READ_CONNECTIONS = 6  # in each of two pools: one for the primary, and one for replicas
 MAX_CONNECTIONS = WRITE_CONNECTIONS + 2 * READ_CONNECTIONS + 3  # one each for slow reads, scans and notifications
 # After this time, a connection for reading from replicas is replaced. It may be connected to the primary, if no replica
 # was available when it was opened.

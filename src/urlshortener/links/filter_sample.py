@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from urlshortener.database.base import Database, fetch_all
 from urlshortener.database.search import TRIGRAM_LENGTH, is_in_many_trigrams
-from urlshortener.links.selection import LinkFilter
+from urlshortener.links.selection import ACTIVE, LinkFilter
 from urlshortener.links.sql_selection import FilterConditions, Spelling, Term
 from urlshortener.links.text_sample import TextSample
 
@@ -136,8 +136,9 @@ class FilterSample:
     @property
     def reads_many_links(self) -> bool:
         """Whether finding all matches may read a large part of the links."""
-        looked_up = self.term_shares.keys() - self.terms_to_check
-        return min((self.term_shares[term] for term in looked_up), default=self.rest_share) >= RARE
+        if looked_up := self.term_shares.keys() - self.terms_to_check:
+            return min(self.term_shares[term] for term in looked_up) >= RARE
+        return self.rest_share >= RARE or self.filter.selection.state == ACTIVE  # this state has no index
 
 
 def texts_to_expand(conditions: FilterConditions, sampled: Sequence[SampledLink]) -> Sequence[str]:

@@ -5,13 +5,14 @@ statistics at all. So this module checks a sample of links and chooses the query
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from typing import Any, NamedTuple
 
 from sqlalchemy import Executable, Select, literal, select
+from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.database.base import Database, Rows
 from urlshortener.database.schema import links, unclicked_links
@@ -42,6 +43,9 @@ _FIRST_CHECKED = 2_000
 _MAX_CHECKED = 20_000
 _FULL_SORT_COST = 100_000  # sorting a million links takes about as long as checking this many
 _MANY = 20_000  # if this many links have a state, checking every link is faster than using the index of the state
+_FEW = 5_000  # counting this many links takes a few milliseconds
+
+_Reader = Callable[[Callable[[AsyncConnection], Awaitable[Rows]]], Awaitable[Rows]]
 
 
 class _Found(NamedTuple):
@@ -103,7 +107,7 @@ class SqlLinkLists:
         # Counting a few matches while sorting them is faster than finding them again for the total.
         with_total = query.is_sorted and not query.after and not sample.matching_share
         statement = _select_page(query, await self._for_all_matches(sample), sample, with_total=with_total)
-        rows = await self._read(statement, is_scan=sample.reads_many_links)
+        rows = await self._read(statement, self._reader_for(sample))
         return _Found(rows, rows[0].total if rows else 0) if with_total else _Found(rows)
 
     async def _scan_first_links(self, query: ListQuery, sample: FilterSample) -> Rows | None:
@@ -140,13 +144,14 @@ class SqlLinkLists:
         # The rest of the range may be short, for example because few links have clicks.
         if await self._read(part.select_last_key(1 + int(sample.matching_share * _FULL_SORT_COST))):
             return None
-        return [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)), is_scan=True)]
+        return [*rows, *await self._read(part.select_links(conditions, query.limit - len(rows)), self._database.scan)]
 
     async def _read_in_order(self, query: ListQuery, conditions: Conditions, *, is_fast: bool = False) -> Rows:
         rows: Rows = []
+        reader = self._database.read if is_fast else self._database.read_slowly
         for part in index_ranges(query):
             if missing := query.limit - len(rows):
-                rows = [*rows, *await self._read(part.select_links(conditions, missing), is_fast=is_fast)]
+                rows = [*rows, *await self._read(part.select_links(conditions, missing), reader)]
         return rows
 
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
@@ -155,23 +160,34 @@ class SqlLinkLists:
             return [row[0] for row in await self._read(tagged_codes_statement(conditions).limit(limit))]
         if selection.codes is not None and sort is None:  # the index of codes is fastest
             statement = select(links.c.code).where(*conditions.all(checked=conditions.terms)).limit(limit)
-            return [row[0] for row in await self._read(statement, is_fast=True)]
+            return [row[0] for row in await self._read(statement, self._database.read)]
         query = ListQuery([links.c.code], conditions, limit, sort or CREATED, is_sorted=bool(sort))
         return [row[0] for row in (await self._list(query)).rows]
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
         conditions = self._conditions(selection)
-        if conditions.needs_only_link_tags:
-            return await self._count(tagged_codes_statement(conditions), limit, is_scan=limit is None)
         if limit is None:
-            sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions)
-            matches = _select_matches(await self._for_all_matches(sample))
-            return await self._count(matches, is_scan=sample.reads_many_links)
+            return await self._count_all(conditions)
+        if conditions.needs_only_link_tags:
+            return await self._count(tagged_codes_statement(conditions), limit)
         if conditions.terms:
             return len(await self.find_codes(selection, limit))
         if conditions.can_use_unclicked_table:  # stale rows are rare, and verifying each row would be slow
             return await self._count(select(unclicked_links.c.id).where(*conditions.in_unclicked_table()), limit)
         return await self._count(_select_matches(conditions.all()), limit)
+
+    async def _count_all(self, conditions: FilterConditions) -> int:
+        if conditions.terms and not conditions.needs_only_link_tags:
+            sample = await self._sample(conditions)
+        elif (count := await self.count(conditions.selection, _FEW)) < _FEW:  # this need not wait for a scan
+            return count
+        else:
+            sample = FilterSample(conditions)
+        if conditions.needs_only_link_tags:
+            matches = tagged_codes_statement(conditions)
+        else:
+            matches = _select_matches(await self._for_all_matches(sample))
+        return await self._count(matches, reader=self._reader_for(sample))
 
     async def _for_all_matches(self, sample: FilterSample) -> Conditions:
         """Return the conditions that find all matches fastest."""
@@ -204,15 +220,16 @@ class SqlLinkLists:
     def _conditions(self, selection: LinkFilter) -> FilterConditions:
         return FilterConditions(self._database, selection, self._now())
 
-    async def _count(self, rows: Select[Any], limit: int | None = None, *, is_scan: bool = False) -> int:
-        ((count,),) = await self._read(count_statement(rows, limit), is_scan=is_scan)
+    async def _count(self, rows: Select[Any], limit: int | None = None, reader: _Reader | None = None) -> int:
+        ((count,),) = await self._read(count_statement(rows, limit), reader)
         return int(count)
 
-    async def _read(self, statement: Executable, *, is_fast: bool = False, is_scan: bool = False) -> Rows:
-        work = partial(self._statements.fetch_all, statement=statement)
-        if is_scan:
-            return await self._database.scan(work)
-        return await (self._database.read(work) if is_fast else self._database.read_slowly(work))
+    def _reader_for(self, sample: FilterSample) -> _Reader:
+        """Return the method of the database with which to find all matches."""
+        return self._database.scan if sample.reads_many_links else self._database.read_slowly
+
+    async def _read(self, statement: Executable, reader: _Reader | None = None) -> Rows:
+        return await (reader or self._database.read_slowly)(partial(self._statements.fetch_all, statement=statement))
 
 
 def _select_page(query: ListQuery, conditions: Conditions, sample: FilterSample, *, with_total: bool) -> Select[Any]:

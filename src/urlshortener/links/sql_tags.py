@@ -45,8 +45,7 @@ async def _read_totals(database: Database, first: str, limit: int, space: str) -
 def _totals_statement(first: str, limit: int, space: str) -> Select[str, str]:
     """Select the tags in use, each with a text such as `2 15` (links and clicks).
 
-    The statement skips from one name in the index to the next. For each tag, it reads at most one link more than
-    _MAX_LINKS_PER_TAG.
+    The statement skips from one name in the index to the next. It reads at most _MAX_LINKS_PER_TAG + 1 links per tag.
     """
     tag, is_in_space = link_tags.c.tag, link_tags.c.space == space
     lowest = select(func.min(tag, type_=Text).label("name")).where(is_in_space)

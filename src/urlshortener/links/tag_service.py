@@ -41,8 +41,7 @@ class TagService:
 
     async def names(self, principal: Principal, limit: int) -> Sequence[str]:
         """Return the first tags in use, sorted by name."""
-        principal.require(Role.VIEWER)
-        return sorted(await self._repository.tag_sizes("", limit, space=principal.space))
+        return [tag.name for tag in await self.summaries(principal, "", limit)]
 
     async def summaries(self, principal: Principal, first: str, limit: int) -> Sequence[TagSummary]:
         """Return the tags in use, sorted by name, beginning with `first` or the next name after it."""
