@@ -8,10 +8,12 @@ commit that is waiting for a standby would then report success (see shielded_tas
 """
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any, NoReturn, TypeVar
+from weakref import WeakSet
 
 from sqlalchemy import (
     BindParameter,
@@ -115,6 +117,9 @@ _MOVED = ("25006", "57P01", "57P02", "57P03")  # the server is read-only, was st
 _CONFLICT = ("40001", "40P01")  # serialization failure, deadlock
 _LOCK_TIMEOUT = "55P03"
 _REFUSED_CLASSES = ("22", "23")  # the first two digits: invalid value, violated constraint
+
+# By the name of their pool, for metrics. A name can have several engines, because health checks open their own.
+_ENGINES: defaultdict[str, WeakSet[AsyncEngine]] = defaultdict(WeakSet)
 
 
 async def migrate(servers: Servers) -> MigrationOutcome:
@@ -340,7 +345,8 @@ class _Pool:
         )
         trace_statements(engine, "postgresql")
         DATABASE_CONNECTIONS_MAX.labels(self._name).set(size)
-        DATABASE_CONNECTIONS_USED.labels(self._name).set_function(_in_use(engine))
+        _ENGINES[self._name].add(engine)
+        DATABASE_CONNECTIONS_USED.labels(self._name).set_function(partial(_count_used_connections, self._name))
         on(engine.sync_engine, "connect", self._connected)
         on(engine.sync_engine, "checkout", self._checked_out)
         return engine
@@ -458,10 +464,8 @@ def _trace_query(query: Any) -> None:
     record_statement("postgresql", query.query, query.elapsed, query.exception)
 
 
-def _in_use(engine: AsyncEngine) -> Callable[[], float]:
-    pool = engine.sync_engine.pool
-    assert isinstance(pool, QueuePool)
-    return pool.checkedout
+def _count_used_connections(pool_name: str) -> int:
+    return sum(engine.pool.checkedout() for engine in _ENGINES[pool_name] if isinstance(engine.pool, QueuePool))
 
 
 async def _release(connection: AsyncConnection, driver: Driver) -> None:
