@@ -523,6 +523,9 @@ async def test_links_to_a_blocked_domain_are_marked(browser: httpx.AsyncClient, 
     text = text_of(await browser.get("/ui"))
     assert set(re.findall(r"(now|later|never) (?:until Jan 15, 2030 )?blocked domain", text)) == {"later", "now"}
     assert "Target after expiry: https://evil.example/x" in text
+    assert text.count("blocked domain, still redirects") == 2
+    await change(browser, action="disable", code="now")
+    assert "now disabled blocked domain created" in text_of(await browser.get("/ui"))
 
 
 async def test_a_domain_filter_shows_the_target_after_expiry_that_it_matches(browser: httpx.AsyncClient) -> None:
