@@ -26,6 +26,18 @@ def test_the_tag_of_a_similar_link_follows_its_campaign(chromium: Browser, syste
         expect(page.locator("main .tag")).to_have_text(["banner", "winter"] if is_tagged else ["banner"])
 
 
+def test_a_similar_link_keeps_its_campaign_with_a_remembered_source(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://example.com/?utm_source=mail&utm_medium=email&utm_campaign=autumn")
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        shorten(page, "https://example.com/?utm_source=billboard&utm_campaign=winter")
+        page.goto(f"{pages_of(system)}/ui?like={code}")
+        page.get_by_role("button", name="billboard", exact=True).click()
+        expect(page.locator("[data-target]")).to_have_text(
+            "https://example.com/?utm_source=billboard&utm_campaign=autumn"
+        )
+
+
 def test_a_link_is_added_to_a_tag_from_its_page(chromium: Browser, system: System) -> None:
     create_link(system, tags=["q&a"])
     with new_page(chromium) as page:

@@ -48,7 +48,7 @@ from urlshortener.web.dashboard.labels import (
     utm_values,
     value_name,
 )
-from urlshortener.web.dashboard.utm_parameters import parameters_of
+from urlshortener.web.dashboard.utm_parameters import channels_of, parameters_of
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
 _HEADERS = {
@@ -327,6 +327,7 @@ _TEMPLATES.globals |= {
     "has_original_target": has_original_target,
     "readable_url": readable_url,
     "parameters_of": parameters_of,
+    "channels_of": channels_of,
     "short_target": short_target,
     "utm_values": utm_values,
     "split_address": split_address,

@@ -28,6 +28,8 @@ PARAMETERS = {
     "utm_content": (Message("Campaign content"), ""),
 }
 """The label and an example for each parameter."""
+CHANNEL = "utm_source", "utm_medium"
+"""The parameters that say where a link is published."""
 
 _PLAIN = re.compile(r"[^{};]+")  # escaping these characters could change the meaning of a query
 _SEARCHED_LINKS = 100
@@ -67,6 +69,12 @@ class Campaigns:
         """Put the parameters of a new link first."""
         if new := parameters_of(url):
             self._found = [new, *(each for each in self._found if each != new)][:_MAX_CAMPAIGNS]
+
+
+def channels_of(campaigns: Iterable[Mapping[str, str]]) -> Sequence[Mapping[str, str]]:
+    """Return the different combinations of source and medium, in the same order."""
+    channels = (tuple((name, each[name]) for name in CHANNEL if name in each) for each in campaigns)
+    return [dict(channel) for channel in dict.fromkeys(channels) if channel]
 
 
 def find_campaign_link(links: Iterable[Link], tag: str) -> Link | None:

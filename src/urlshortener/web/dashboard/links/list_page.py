@@ -63,6 +63,7 @@ from urlshortener.web.dashboard.render import (
     render,
 )
 from urlshortener.web.dashboard.utm_parameters import (
+    CHANNEL,
     PARAMETERS,
     Campaigns,
     parameters_of,
@@ -127,14 +128,16 @@ class ListPages:
         """Create a link. After an error, show the form again with everything that was typed.
 
         If the form has the field `fill`, create no link, but replace the form's campaign parameters with its value.
+        `fill_channel` does the same for only the source and the medium.
         If it has the field `replaces`, copy the settings of the link with this code. `delete_old` then deletes it.
         """
         form = with_typed_tag(await read_form(request))
         if "suggested_code" in form:  # the button beside an invalid or taken code
             form = form | {"code": form["suggested_code"]}
-        if "fill" in form:
-            campaign = dict.fromkeys(PARAMETERS, "") | dict(parse_qsl(form["fill"]))
-            return await self._list_page(request, principal, form | campaign)
+        for button, names in (("fill", PARAMETERS), ("fill_channel", CHANNEL)):
+            if button in form:
+                campaign = dict.fromkeys(names, "") | dict(parse_qsl(form[button]))
+                return await self._list_page(request, principal, form | campaign)
         try:
             request.app.state.limits.count_new_links(request.scope, principal)
             own_hosts = self._public_url.own_hosts(request.scope)

@@ -830,11 +830,12 @@ document.addEventListener("input", ({ target }) => {
 
 // "Use again" fills in the fields without a request, because "Shorten" would be ignored until the response arrives.
 document.addEventListener("click", (event) => {
-  if (event.target.name !== "fill") return;
+  if (!event.target.matches("[name^=fill]")) return;
   event.preventDefault();
-  const { form, value } = event.target;
+  const { form, name, value } = event.target;
   const campaign = new URLSearchParams(value);
-  for (const field of form.querySelectorAll("[name^=utm_]")) setAndFireInput(field, { value: campaign.get(field.name) ?? "" });
+  const fields = name === "fill" ? "[name^=utm_]" : "#utm_source, #utm_medium";
+  for (const field of form.querySelectorAll(fields)) setAndFireInput(field, { value: campaign.get(field.name) ?? "" });
 });
 
 // Analytics tools treat "Instagram" and "instagram" as different sources, so point out the spelling of other links.
