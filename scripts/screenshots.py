@@ -189,7 +189,7 @@ def _save_whole_page(page: Page, path: Path) -> None:
     page.set_viewport_size(window)
 
 
-def _require_own_code() -> None:
+def _require_this_checkout() -> None:
     """Exit if Python has imported the package from somewhere else, such as another checkout."""
     source = Path(urlshortener.__file__).parents[1]
     if source.resolve() != (ROOT / "src").resolve():
@@ -201,8 +201,8 @@ def main() -> None:
     parser.add_argument("--language", default="en", help="the language of the browser")
     parser.add_argument("--serve", action="store_true", help="take no screenshots, but keep the service running")
     arguments = parser.parse_args()
-    _require_own_code()
-    settings = {"PYTHONPATH": str(ROOT / "src")}  # the service does not inherit this variable
+    _require_this_checkout()
+    settings = {"PYTHONPATH": str(ROOT / "src")}  # `Process` does not pass on our environment
     if not arguments.serve:
         settings["PUBLIC_URL"] = PUBLIC_URL
     with contextlib.closing(Process("run", settings)) as service:

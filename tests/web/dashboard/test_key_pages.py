@@ -143,7 +143,7 @@ async def test_the_creator_of_a_key_that_is_no_longer_shown_is_told_what_to_do(
     assert advice not in (await browser.post("/ui/keys", data={"name": "ci", "role": "viewer"})).text
     assert f"The key “ci” was created, but cannot be shown again. {advice}" in text_of(await browser.get("/ui/keys"))
     assert advice not in (await browser.get("/ui/keys?cancelled")).text  # htmx keeps the key on this page
-    clock.advance(hours=1)
+    clock.advance(minutes=10)
     assert advice not in (await browser.get("/ui/keys")).text
     keys = ApiKeys(sessions._database, clock)
     await keys.create(Principal(ANA, Role.ADMIN), "of a colleague", Role.EDITOR)

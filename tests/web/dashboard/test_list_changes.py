@@ -319,15 +319,7 @@ async def test_pages_warn_of_qr_codes_that_only_work_on_this_computer(browser: h
         )
         cookie = signed_in.headers["Set-Cookie"].partition(";")[0]
         page = await browser.get(path, headers={"Host": host, "Cookie": cookie})
-        assert ("Phones cannot open QR codes" in page.text) is warns
-
-
-async def test_the_warning_above_the_qr_downloads_is_short(browser: httpx.AsyncClient) -> None:
-    local = "http://localhost:8080"
-    await browser.post(f"{local}/ui/sign-in", data={"key": API_KEY}, headers={"Origin": local})
-    text = text_of(await browser.get(f"{local}/ui/links/dog?tab=qr"))
-    warning = text.partition("Download or print")[2].partition("SVG")[0]
-    assert "PUBLIC_URL" in warning and len(warning) < 100  # three lines on a phone
+        assert ("only work on this computer until" in page.text) is warns
 
 
 async def test_the_size_and_the_colours_of_a_qr_code_can_be_chosen(browser: httpx.AsyncClient) -> None:

@@ -187,27 +187,26 @@ class SignIn:
 
     async def _show_invitation(self, request: Request) -> Response:
         """Show a form for a new password. The invitation remains valid, because mail scanners open every link."""
-        token = request.path_params["token"]
-        if await self._people.find_invited(token) is None and (principal := await self._find_principal(request)):
-            # Usually, this person has just accepted the invitation and pressed Back.
+        if email := await self._people.find_invited(request.path_params["token"]):
+            return await self._invitation_page(email)
+        if principal := await self._find_principal(request):  # usually after accepting the invitation and pressing Back
             return await render("already_signed_in.html", status=410, brand=self._brands.current, name=principal.name)
-        return await self._invitation_page(token)
+        return await self._invalid_invitation_page()
 
     async def _accept_invitation(self, request: Request) -> Response:
         self.check_same_origin(request)
         token, password = request.path_params["token"], (await read_form(request)).get("password", "")
         email = await self._people.find_invited(token)
-        try:
-            if email is None or await self._people.accept(token, password) is None:
-                return await self._invalid_invitation_page()
-        except InvalidBody as error:
-            return await self._invitation_page(token, error)
-        return await self.start_session(request, email, password)
-
-    async def _invitation_page(self, token: str, error: InvalidBody | None = None) -> Response:
-        email = await self._people.find_invited(token)
         if email is None:
             return await self._invalid_invitation_page()
+        try:
+            if await self._people.accept(token, password) is None:
+                return await self._invalid_invitation_page()
+        except InvalidBody as error:
+            return await self._invitation_page(email, error)
+        return await self.start_session(request, email, password)
+
+    async def _invitation_page(self, email: str, error: InvalidBody | None = None) -> Response:
         return await render(
             "invitation.html",
             brand=self._brands.current,
