@@ -10,9 +10,9 @@ async def test_connections_in_use_are_still_counted_after_a_health_check(postgre
     async def used(_: object = None) -> float | None:
         return REGISTRY.get_sample_value("database_connections_used", {"pool": "scan"})
 
-    of_service = PostgresqlDatabase(servers(database, postgresql))
+    service_database = PostgresqlDatabase(servers(database, postgresql))
     try:
         await PostgresqlDatabase(servers(database, postgresql)).close()  # as the health check does
-        assert (await of_service.scan(used), await used()) == (1, 0)
+        assert (await service_database.scan(used), await used()) == (1, 0)
     finally:
-        await of_service.close()
+        await service_database.close()

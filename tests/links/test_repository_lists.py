@@ -243,6 +243,13 @@ async def test_only_the_beginning_of_a_target_is_searched(
     assert await store.count(LinkFilter(word)) == await store.count(LinkFilter(word.upper())) == 1
 
 
+async def test_a_scan_finds_a_number_in_every_field(store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch) -> None:
+    fields = [draft("a2027"), draft("b", title="In 2027"), draft("c", tags=("2027",)), draft("d", "https://a.b/2027")]
+    await store.add_many([*fields, draft("e20", title="27")])
+    _scan_for_every_term(monkeypatch)
+    assert await store.count(LinkFilter("2027")) == len(fields)
+
+
 @pytest.mark.parametrize(
     ("sort", "codes"),
     [

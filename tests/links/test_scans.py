@@ -10,13 +10,13 @@ from uuid import UUID
 import pytest
 import sqlalchemy as sa
 
-from tests.links.stores import draft, migrated_database, opened, write
+from tests.links.stores import NOW, draft, migrated_database, opened, write
 from urlshortener.database.base import Database
-from urlshortener.database.schema import links
+from urlshortener.database.schema import link_clicks, links, unclicked_links
 from urlshortener.links import sql_lists
 from urlshortener.links.filter_sample import SAMPLE_SIZE
 from urlshortener.links.history import ActivityFilter
-from urlshortener.links.selection import ACTIVE, CLICKS, CREATED, DELETED, DISABLED, LinkFilter
+from urlshortener.links.selection import ACTIVE, CLICKS, CREATED, DELETED, DISABLED, UNCLICKED, LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
 
 _LIMIT = 25
@@ -84,19 +84,28 @@ async def test_a_search_for_common_values_that_never_occur_together_is_a_scan(
     scan.assert_awaited_once()
 
 
-async def test_a_search_among_few_active_links_is_a_scan(
+async def test_counting_few_active_links_is_a_scan(
     database: Database, store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await write(database, sa.update(links).values(enabled=links.c.code == "code0"))
     monkeypatch.setattr(database, "scan", scan := AsyncMock(wraps=database.scan))
     assert await store.count(LinkFilter("summer", state=ACTIVE, space=""), None) == 1
-    scan.assert_awaited_once()
+    assert await store.count(LinkFilter(state=ACTIVE, space=""), None) == 1
+    assert scan.await_count == 2
+
+
+async def test_the_exact_total_of_links_without_clicks_ignores_stale_rows(
+    database: Database, store: SqlLinkRepository
+) -> None:
+    await write(database, sa.insert(link_clicks).values(code="code0", clicks=1, last_click_at=NOW))
+    await write(database, sa.insert(unclicked_links).values(id=UUID(int=0), space="", created_at=NOW))
+    assert await store.count(LinkFilter(state=UNCLICKED, space=""), None) == SAMPLE_SIZE
 
 
 async def test_exact_totals_of_many_links_are_scans(
     database: Database, store: SqlLinkRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sql_lists, "_FEW", _LIMIT)
+    monkeypatch.setattr(sql_lists, "_MAX_QUICK_COUNT", _LIMIT)
     monkeypatch.setattr(database, "scan", scan := AsyncMock(wraps=database.scan))
     assert await store.count(LinkFilter(space=""), None) == SAMPLE_SIZE + 1
     assert await store.count(LinkFilter("summer", space=""), None) == SAMPLE_SIZE // 2

@@ -118,7 +118,7 @@ _CONFLICT = ("40001", "40P01")  # serialization failure, deadlock
 _LOCK_TIMEOUT = "55P03"
 _REFUSED_CLASSES = ("22", "23")  # the first two digits: invalid value, violated constraint
 
-# By the name of their pool, for metrics. A name can have several engines, because health checks open their own.
+# Engines by pool name, for metrics. There can be several, because health checks open their own.
 _ENGINES: defaultdict[str, WeakSet[AsyncEngine]] = defaultdict(WeakSet)
 
 

@@ -27,6 +27,7 @@ from urlshortener.links.selection import (
     CREATED,
     DELETED,
     LAST_CLICK,
+    UNCLICKED,
     LinkFilter,
     LinkPage,
     PageCursor,
@@ -43,7 +44,7 @@ _FIRST_CHECKED = 2_000
 _MAX_CHECKED = 20_000
 _FULL_SORT_COST = 100_000  # sorting a million links takes about as long as checking this many
 _MANY = 20_000  # if this many links have a state, checking every link is faster than using the index of the state
-_FEW = 5_000  # counting this many links takes a few milliseconds
+_MAX_QUICK_COUNT = 5_000  # counting this many links takes a few milliseconds
 
 _Reader = Callable[[Callable[[AsyncConnection], Awaitable[Rows]]], Awaitable[Rows]]
 
@@ -177,17 +178,16 @@ class SqlLinkLists:
         return await self._count(_select_matches(conditions.all()), limit)
 
     async def _count_all(self, conditions: FilterConditions) -> int:
-        if conditions.terms and not conditions.needs_only_link_tags:
-            sample = await self._sample(conditions)
-        elif (count := await self.count(conditions.selection, _FEW)) < _FEW:  # this need not wait for a scan
-            return count
-        else:
-            sample = FilterSample(conditions)
+        """Count all matches. If an index has only a few, this does not wait for a scan."""
+        has_exact_index = not conditions.terms and conditions.selection.state not in (ACTIVE, UNCLICKED)
+        if has_exact_index or conditions.needs_only_link_tags:
+            count = await self.count(conditions.selection, _MAX_QUICK_COUNT)
+            if count < _MAX_QUICK_COUNT:
+                return count
         if conditions.needs_only_link_tags:
-            matches = tagged_codes_statement(conditions)
-        else:
-            matches = _select_matches(await self._for_all_matches(sample))
-        return await self._count(matches, reader=self._reader_for(sample))
+            return await self._count(tagged_codes_statement(conditions), reader=self._database.scan)
+        sample = await self._sample(conditions) if conditions.terms else FilterSample(conditions)
+        return await self._count(_select_matches(await self._for_all_matches(sample)), reader=self._reader_for(sample))
 
     async def _for_all_matches(self, sample: FilterSample) -> Conditions:
         """Return the conditions that find all matches fastest."""
@@ -225,7 +225,7 @@ class SqlLinkLists:
         return int(count)
 
     def _reader_for(self, sample: FilterSample) -> _Reader:
-        """Return the method of the database with which to find all matches."""
+        """Return `scan` if finding all matches may read many links, and otherwise `read_slowly`."""
         return self._database.scan if sample.reads_many_links else self._database.read_slowly
 
     async def _read(self, statement: Executable, reader: _Reader | None = None) -> Rows:
