@@ -523,7 +523,7 @@ async def test_links_to_a_blocked_domain_are_marked(browser: httpx.AsyncClient, 
     text = text_of(await browser.get("/ui"))
     assert set(re.findall(r"(now|later|never) (?:until Jan 15, 2030 )?blocked domain", text)) == {"later", "now"}
     assert "Target after expiry: https://evil.example/x" in text
-    assert text.count("blocked domain, still redirects") == 2
+    assert text.count("blocked domain, link still enabled") == 2
     await change(browser, action="disable", code="now")
     assert "now disabled blocked domain created" in text_of(await browser.get("/ui"))
 

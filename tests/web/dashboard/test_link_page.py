@@ -175,7 +175,9 @@ async def test_a_previous_period_that_is_not_drawn_does_not_affect_the_scale(
     assert before and await graph() == before
 
 
-@pytest.mark.parametrize(("days_ago", "expected", "previous"), [(8, "0", "30 partial period"), (12, "0 -100%", "30")])
+@pytest.mark.parametrize(
+    ("days_ago", "expected", "previous"), [(8, "0", "30 clicks began late"), (12, "0 -100%", "30")]
+)
 async def test_there_is_no_percentage_if_clicks_began_late_in_the_previous_period(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, *, days_ago: int, expected: str, previous: str
 ) -> None:

@@ -28,8 +28,8 @@ PARAMETERS = {
     "utm_content": (Message("Campaign content"), ""),
 }
 """The label and an example for each parameter."""
-CHANNEL = "utm_source", "utm_medium"
-"""The parameters that say where a link is published."""
+CHANNEL = tuple(name for name in PARAMETERS if name != "utm_campaign")
+"""The parameters that differ between the links of one campaign."""
 
 _PLAIN = re.compile(r"[^{};]+")  # escaping these characters could change the meaning of a query
 _SEARCHED_LINKS = 100
@@ -72,7 +72,7 @@ class Campaigns:
 
 
 def channels_of(campaigns: Iterable[Mapping[str, str]]) -> Sequence[Mapping[str, str]]:
-    """Return the different combinations of source and medium, in the same order."""
+    """Return the parameters without the campaign names. Duplicates are left out."""
     channels = (tuple((name, each[name]) for name in CHANNEL if name in each) for each in campaigns)
     return [dict(channel) for channel in dict.fromkeys(channels) if channel]
 

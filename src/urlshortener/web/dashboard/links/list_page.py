@@ -128,7 +128,7 @@ class ListPages:
         """Create a link. After an error, show the form again with everything that was typed.
 
         If the form has the field `fill`, create no link, but replace the form's campaign parameters with its value.
-        `fill_channel` does the same for only the source and the medium.
+        `fill_channel` does the same, but keeps the campaign name.
         If it has the field `replaces`, copy the settings of the link with this code. `delete_old` then deletes it.
         """
         form = with_typed_tag(await read_form(request))

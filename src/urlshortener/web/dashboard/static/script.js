@@ -834,7 +834,7 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
   const { form, name, value } = event.target;
   const campaign = new URLSearchParams(value);
-  const fields = name === "fill" ? "[name^=utm_]" : "#utm_source, #utm_medium";
+  const fields = name === "fill" ? "[name^=utm_]" : "[name^=utm_]:not(#utm_campaign)";
   for (const field of form.querySelectorAll(fields)) setAndFireInput(field, { value: campaign.get(field.name) ?? "" });
 });
 
