@@ -179,6 +179,7 @@ class SqlLinkLists:
 
     async def _count_all(self, conditions: FilterConditions) -> int:
         """Count all matches. If an index has only a few, this does not wait for a scan."""
+        # Active links have no index, and `unclicked_links` may have stale rows.
         has_exact_index = not conditions.terms and conditions.selection.state not in (ACTIVE, UNCLICKED)
         if has_exact_index or conditions.needs_only_link_tags:
             count = await self.count(conditions.selection, _MAX_QUICK_COUNT)

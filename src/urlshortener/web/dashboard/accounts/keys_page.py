@@ -32,7 +32,7 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import local_time, translate
 
 _MAX_REVOKED_KEYS = 20
-_RECENT = timedelta(minutes=10)
+_NEW_KEY_AGE = timedelta(minutes=10)
 _SUGGESTED_LIFETIME_DAYS = (30, 90, 365)
 _NUMBERED_NAME = re.compile(r"(.+) \(([0-9]{1,6})\)")
 
@@ -165,7 +165,7 @@ class KeyPages:
 def _just_created(keys: Sequence[ApiKey], principal: Principal, now: datetime) -> ApiKey | None:
     """Return the newest unused key that this person has created recently. They may not have copied it."""
     unused = (key for key in keys if key.created_by == principal.name and not key.last_used_at)
-    return next((key for key in unused if now - key.created_at < _RECENT), None)
+    return next((key for key in unused if now - key.created_at < _NEW_KEY_AGE), None)
 
 
 def _replacements(keys: Sequence[ApiKey], now: datetime) -> Mapping[UUID, ApiKey]:

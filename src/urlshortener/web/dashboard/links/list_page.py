@@ -129,7 +129,7 @@ class ListPages:
 
         If the form has the field `fill`, create no link, but replace the form's campaign parameters with its value.
         `fill_channel` does the same, but keeps the campaign name.
-        If it has the field `replaces`, copy the settings of the link with this code. `delete_old` then deletes it.
+        If the form has `replaces`, copy the settings of the link with this code. `delete_old` then deletes it.
         """
         form = with_typed_tag(await read_form(request))
         if "suggested_code" in form:  # the button beside an invalid or taken code
