@@ -31,6 +31,7 @@ _AROUND = "".join(map(chr, [
 _CONTROL = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
 _ANOTHER_URL = re.compile(r"[\r\n][^\S\r\n]*+https?://", re.IGNORECASE)
 _HAS_SCHEME = re.compile(r"https?:", re.IGNORECASE)
+_SPACE_IN_HOST = re.compile(r"(?:https?://)?(?=[^/?#:]*\.)[^/?#:]*\s", re.IGNORECASE)
 _SAFE_LOCATION = re.compile(
     rf"(?:https?://|(?!(?:https?|{'|'.join(sorted(UNSAFE_SCHEMES))}):)[a-z][a-z0-9+.-]*:)[\x21-\x7e]+"
 )
@@ -139,6 +140,8 @@ def is_safe_location(text: str) -> bool:
 
 
 def _unparsable(text: str, schemes: Collection[str]) -> InvalidUrl:
+    if _SPACE_IN_HOST.match(text):
+        return InvalidUrl(Message("The host name of the URL contains a space."))
     if _HAS_SCHEME.match(text):
         return InvalidUrl(Message("This is not a valid URL."))
     if not any(character in text.partition("?")[0] for character in ".:/"):  # adding a scheme would not help
