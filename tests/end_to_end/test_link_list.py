@@ -112,7 +112,7 @@ def test_a_link_is_moved_with_its_parameters_and_moved_back(chromium: Browser, s
         page.get_by_role("button", name="Change the target of 1 link").click()
         expect(target).to_contain_text("new.example/?ref=partner")
 
-        page.get_by_role("link", name="Select again").click()
+        page.get_by_role("link", name="Select this link").click()
         page.get_by_role("button", name="Change target").click()
         page.get_by_role("button", name="Use this URL").click()
         page.get_by_role("button", name="Change the target of 1 link").click()
@@ -306,7 +306,7 @@ def test_the_list_keeps_its_position_after_an_action(chromium: Browser, system: 
         assert top < 0
         steps: list[tuple[Callable[[], None], Locator]] = [
             (lambda: page.keyboard.press("d"), message_about(page, "Disabled")),
-            (page.get_by_role("link", name="Select again").click, page.locator(".links :checked")),
+            (page.get_by_role("link", name="Select this link").click, page.locator(".links :checked")),
             (lambda: page.keyboard.press("Delete"), page.get_by_text(f"Deleted /{codes[12]}")),
             (lambda: page.keyboard.press("u"), message_about(page, "Restored")),
         ]
@@ -398,7 +398,7 @@ def test_only_actions_that_change_the_selected_links_are_offered(chromium: Brows
         expect(hint).to_have_text(f"Delete (/{code}): press the key again to confirm.")
         page.keyboard.press("d")
         page.keyboard.press("d")
-        page.get_by_role("link", name="Select again").click()
+        page.get_by_role("link", name="Select this link").click()
         expect(enable).to_be_visible()
         expect(disable).to_be_hidden()
         rows.nth(1).get_by_role("checkbox").check()

@@ -112,7 +112,7 @@ async def test_a_later_target_is_kept_and_its_link_is_named(browser: httpx.Async
     await links.service.update(BEN, "cat", Change("https://ben.example/"), HOSTS)
     result = await press_undo(browser, page)
     assert "Undid the change, except for /cat." in text_of(result)
-    assert follow(result, "Select again.*?") == "/ui?selected=cat"
+    assert follow(result, "Select this link.*?") == "/ui?selected=cat"
     targets = [link.target for link in await read(links)]
     assert targets == ["https://ben.example/", "https://dog.example/?utm_source=mail"]
 
