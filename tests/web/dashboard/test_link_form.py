@@ -247,9 +247,9 @@ async def test_other_links_to_a_replaced_page_can_be_found(browser: httpx.AsyncC
     for code in ("cat", "dog"):
         await shorten(browser, f"https://example.com/old?utm_source={code}", code=code)
     saved = await browser.get((await save(browser, "cat", url="https://example.com/old-2")).headers["Location"])
-    assert "dog" in await found(browser, **httpx.URL(follow(saved, "Search for targets like the old one")).params)
+    assert "dog" in await found(browser, **httpx.URL(follow(saved, "Find other links to the old target")).params)
     saved = await browser.get((await save(browser, "dog", url="https://example.com/new")).headers["Location"])
-    assert await found(browser, **httpx.URL(follow(saved, "Search for targets like the old one")).params) == ["cat"]
+    assert await found(browser, **httpx.URL(follow(saved, "Find other links to the old target")).params) == ["cat"]
 
 
 async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(
