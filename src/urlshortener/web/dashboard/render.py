@@ -48,7 +48,7 @@ from urlshortener.web.dashboard.labels import (
     utm_values,
     value_name,
 )
-from urlshortener.web.dashboard.utm_parameters import channels_of, parameters_of
+from urlshortener.web.dashboard.utm_parameters import channels_of, is_campaign, parameters_of
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
 _HEADERS = {
@@ -326,6 +326,7 @@ _TEMPLATES.globals |= {
     "format_start_of_day": format_start_of_day,
     "has_original_target": has_original_target,
     "readable_url": readable_url,
+    "is_campaign": is_campaign,
     "parameters_of": parameters_of,
     "channels_of": channels_of,
     "short_target": short_target,

@@ -112,6 +112,11 @@ def clicks_by_source(clicks: Mapping[str, int], links: Mapping[str, Link]) -> Co
     return totals
 
 
+def is_campaign(by_source: Counter[str | None]) -> bool:
+    """Return whether most clicks have a source. The argument is the result of `clicks_by_source`."""
+    return 2 * by_source[""] < by_source.total()
+
+
 def add_parameters(url: str, form: Mapping[str, str]) -> str:
     """Return the URL with the campaign parameters of a form. They replace parameters with the same name."""
     return set_parameters(url, {name: form[name] for name in PARAMETERS if form.get(name)})
