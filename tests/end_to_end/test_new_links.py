@@ -442,3 +442,20 @@ def test_a_table_changes_targets_but_not_with_enter(chromium: Browser, system: S
         page.get_by_role("button", name="Change the targets of 2 existing links", exact=True).click()
         expect(page.get_by_text("2 targets were changed.")).to_be_visible()
     assert httpx.get(f"{system.shortener}/{codes[0]}", timeout=5).headers["Location"] == "https://example.com/moved"
+
+
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_one_button_offers_to_change_a_single_target(chromium: Browser, system: System, has_scripts: bool) -> None:
+    code = create_link(system)
+    with new_page(chromium, java_script_enabled=has_scripts) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/import")
+        page.locator("#table").fill(f"url,code\nexample.com/moved,{code}\n")
+        page.get_by_role("button", name="Preview the import").click()
+        offer = page.get_by_role("button", name=f"Change the target of /{code}…")
+        expect(offer).to_have_count(1)
+        expect(page.locator(".cells").get_by_role("button", name="Change")).to_have_count(1 if has_scripts else 0)
+        offer.click()
+        page.get_by_role("button", name=f"Change the target of /{code}", exact=True).click()
+        expect(page.get_by_text("1 target was changed.")).to_be_visible()
+    assert httpx.get(f"{system.shortener}/{code}", timeout=5).headers["Location"] == "https://example.com/moved"

@@ -41,7 +41,7 @@ async def test_an_edited_export_changes_the_targets_on_request(browser: httpx.As
     page = await preview_targets(
         browser, await check(browser, (await browser.get("/ui/links.csv")).text.replace(OLD, NEW))
     )
-    assert "Change the target of 1 existing link" in text_of(page)
+    assert "Change the target of /ant" in text_of(page)
     await send(browser, TableForm(page.text).fields)  # the button that creates links
     assert (await saved_targets(links))["ant"] == OLD
     assert "Import finished 1 target was changed." in text_of(await change_targets(browser, page))

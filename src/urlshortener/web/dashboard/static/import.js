@@ -50,9 +50,10 @@ document.addEventListener("input", ({ target }) => {
   }
 });
 
-// The button in an error message enters the suggested code.
+// The buttons in an error message preview the new target, or enter the suggested code.
 document.addEventListener("click", ({ target }) => {
-  if (!target.matches(".cells .error button")) return;
+  if (target.matches(".change-target")) document.querySelector("[name=preview_targets]").click();
+  if (!target.matches(".cells .error button[value]")) return;
   const field = target.parentElement.previousElementSibling;
   field.value = target.value;
   field.focus();
