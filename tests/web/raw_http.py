@@ -14,6 +14,7 @@ from urlshortener.server.listener import Listener, listen
 from urlshortener.web.limited_protocol import ConnectionReaper, LimitedProtocol
 
 TIMEOUT_SECONDS = 10
+HOST_HEADER = b"Host: s.example\r\n"
 
 
 @dataclass
