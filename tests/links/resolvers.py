@@ -34,3 +34,9 @@ async def target_of(resolver: LinkResolver, code: str) -> str | None:
 def move(store: FakeLinkRepository, code: str, target: str, version: int) -> None:
     """Change a link as another process would."""
     store.primary[code] = a_link(code, target, version)
+
+
+async def lose_listener(store: FakeLinkRepository) -> None:
+    """Make all cached links stale, and disconnect the listener."""
+    (await store.wait_for_listener()).connected(None)
+    (await store.wait_for_listener()).lost(0)
