@@ -351,7 +351,7 @@ async def test_late_events_of_a_closed_day_add_no_visitors(
     stats: AnalyticsRepository, request: pytest.FixtureRequest
 ) -> None:
     if isinstance(stats, RedisAnalytics):
-        reason = "Redis closes a day of a link only with its next access, see test_redis_repository.py"
+        reason = "Redis closes a day of a link only with its next access, see test_redis_visitors.py"
         request.applymarker(pytest.mark.xfail(strict=True, reason=reason))
     await record(stats, event(0, visitor="ann"))
     await stats.clean_up(NOON + 10 * DAY)
