@@ -5,14 +5,17 @@ import errno
 import json
 import os
 import resource
+import subprocess
+import sys
 from pathlib import Path
-from typing import NoReturn
+from typing import Any, NoReturn
 
 import pytest
 
 from tests.events.spools import append_event, fixed_clock, open_spool, simulate_kill, take_all, take_identities
 from urlshortener.events.spool.adoption import MAX_ADOPTED
 from urlshortener.events.spool.spool import Spool
+from urlshortener.telemetry import EVENTS_UNSPOOLED, SPOOL_TORN
 
 _DAY_SECONDS = 86_400
 
@@ -255,3 +258,123 @@ async def test_a_dead_letter_that_cannot_be_written_completely_is_removed(tmp_pa
         resource.setrlimit(resource.RLIMIT_FSIZE, limits)
     spool.add_dead_letter(b"z" * 99)
     assert (tmp_path / "dead-letters.jsonl").read_bytes() == b"x" * 99 + b"\n" + b"z" * 99 + b"\n"
+
+
+async def test_a_write_torn_at_any_byte_leaves_earlier_frames_readable(tmp_path: Path) -> None:
+    """The test cuts the last write at every byte, as a killed process might leave it."""
+    dead = open_spool(tmp_path / "made")
+    await append_event(dead)
+    await append_event(dead)
+    whole = next((tmp_path / "made").glob("*/*.frames"))
+    before = whole.stat().st_size
+    await append_event(dead)
+    content, epoch = whole.read_bytes(), dead.epoch
+    simulate_kill(dead)
+    for length in range(before, len(content) + 1):
+        folder = tmp_path / str(length) / epoch
+        folder.mkdir(parents=True)
+        (folder / whole.name).write_bytes(content[:length])
+        spool = open_spool(folder.parent)
+        expected = {(epoch, 0), (epoch, 1)} | ({(epoch, 2)} if length == len(content) else set())
+        assert await take_identities(spool) == expected, length
+        spool.close()
+
+
+async def test_a_damaged_frame_is_quarantined_and_the_others_are_read(tmp_path: Path) -> None:
+    dead = open_spool(tmp_path)
+    for _ in range(3):
+        await append_event(dead)
+    path = next(tmp_path.glob("*/*.frames"))
+    content = bytearray(path.read_bytes())
+    content[len(content) // 2] ^= 0xFF
+    path.write_bytes(content)
+    epoch = dead.epoch
+    simulate_kill(dead)
+    torn = SPOOL_TORN._value.get()
+    spool = open_spool(tmp_path)
+    assert await take_identities(spool) == {(epoch, 0), (epoch, 2)}
+    assert SPOOL_TORN._value.get() == torn + 1
+    assert len(list((tmp_path / "quarantine").iterdir())) == 1
+
+
+async def test_a_partial_write_is_completed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    spool = open_spool(tmp_path)
+    write = os.write
+    monkeypatch.setattr("urlshortener.events.spool.segment.os.write", lambda file, data: write(file, data[:7]))
+    await append_event(spool)
+    monkeypatch.undo()
+    assert await take_identities(spool) == {(spool.epoch, 0)}
+
+
+async def test_events_wait_in_memory_while_the_disk_is_full(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    spool = open_spool(tmp_path)
+    await append_event(spool)
+    write = os.write
+
+    def fail_as_full(file: int, data: Any) -> int:
+        """Write a part and then fail, as the kernel does when the disk becomes full."""
+        if len(data) > 50:
+            return write(file, data[:50])
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr("urlshortener.events.spool.segment.os.write", fail_as_full)
+    await asyncio.wait_for(append_event(spool), 1)
+    monkeypatch.undo()
+    await append_event(spool)
+    assert await take_identities(spool) == {(spool.epoch, seq) for seq in range(3)}
+
+
+async def test_events_wait_in_memory_when_the_file_has_reached_its_maximum_size(tmp_path: Path) -> None:
+    """A child process sets RLIMIT_FSIZE. Its appends must still complete, and it must be able to take all events."""
+    script = f"""
+import asyncio, resource, signal
+from pathlib import Path
+from tests.events.spools import append_event, open_spool, take_all
+from urlshortener.telemetry import EVENTS_UNSPOOLED
+signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
+resource.setrlimit(resource.RLIMIT_FSIZE, (4096, 4096))
+async def main():
+    spool = open_spool(Path({str(tmp_path)!r}))
+    for _ in range(100):
+        await asyncio.wait_for(append_event(spool), 5)
+    batches = await take_all(spool)
+    print(sum(batch.count for batch in batches), batches[0].first_seq > 0, EVENTS_UNSPOOLED._value.get())
+asyncio.run(main())
+"""
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, timeout=60, check=False)
+    assert done.stdout == "100 True 0.0\n", done.stderr
+    found = sorted(seq for _, seq in await take_identities(open_spool(tmp_path)))
+    assert 0 < len(found) < 100, "only the events in the file remain after the process has ended"
+    assert found == list(range(len(found)))
+
+
+async def test_events_beyond_the_disk_and_memory_limits_are_counted_as_lost(tmp_path: Path) -> None:
+    lost = EVENTS_UNSPOOLED._value.get()
+    spool = open_spool(tmp_path, max_bytes=20_000)
+    for _ in range(30_000):
+        append_event(spool)
+    await append_event(spool)
+    taken = await take_identities(spool)
+    missing = EVENTS_UNSPOOLED._value.get() - lost
+    assert missing > 0
+    assert len(taken) + missing == 30_001
+    on_disk = sum(path.stat().st_size for path in tmp_path.glob("*/*.frames"))
+    assert on_disk <= 20_000
+
+
+async def test_events_are_written_to_the_current_segment_if_no_new_one_can_be_created(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    spool = open_spool(tmp_path)
+    await append_event(spool)
+    spool.done(await spool.take())
+
+    def refused(*_: object) -> None:
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    with monkeypatch.context() as patch:
+        patch.setattr("urlshortener.events.spool.epoch_queue.Segment.create", refused)
+        spool._own.retire_segment()
+        await append_event(spool)
+    assert not spool._overflow
+    assert await take_identities(spool) == {(spool.epoch, 1)}

@@ -15,6 +15,11 @@ _TESTS = (
     "tests/events/test_event_source.py",
     "tests/events/test_in_process.py",
     "tests/events/test_spool.py",
+    "tests/events/test_spool_epoch_end.py",
+    "tests/events/test_spool_failures.py",
+    "tests/events/test_spool_format.py",
+    "tests/events/test_spool_model.py",
+    "tests/events/test_spool_retention.py",
     "tests/events/test_strict_spool.py",
     "tests/analytics/test_sqlite_repository.py",
 )
