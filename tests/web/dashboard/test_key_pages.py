@@ -9,10 +9,10 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.dashboard.pages import ANA, follow, shorten, text_of
+from tests.web.dashboard.pages import follow, shorten, text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.sessions import Sessions
-from urlshortener.principal import ADMIN, Principal, Role
+from urlshortener.principal import ADMIN, Role
 
 
 def arguments_of(command: str) -> list[str]:
@@ -136,21 +136,13 @@ async def test_going_back_to_the_form_says_that_the_key_has_been_replaced(browse
     assert "“ci” has already been replaced by “ci (2)”. This form creates another replacement." in text
 
 
-async def test_the_creator_of_a_key_that_is_no_longer_shown_is_told_what_to_do(
-    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
+async def test_a_later_visit_shows_general_advice_instead_of_a_notice_about_the_new_key(
+    browser: httpx.AsyncClient,
 ) -> None:
-    advice = "If you did not copy it, revoke it"
-    assert advice not in (await browser.post("/ui/keys", data={"name": "ci", "role": "viewer"})).text
-    assert f"The key “ci” was created, but cannot be shown again. {advice}" in text_of(await browser.get("/ui/keys"))
-    assert advice not in (await browser.get("/ui/keys?cancelled")).text  # htmx keeps the key on this page
-    clock.advance(minutes=10)
-    assert advice not in (await browser.get("/ui/keys")).text
-    keys = ApiKeys(sessions._database, clock)
-    await keys.create(Principal(ANA, Role.ADMIN), "of a colleague", Role.EDITOR)
-    used, _ = await keys.create(ADMIN, "used", Role.EDITOR)
-    keys.last_uses.add(used.id, clock.at)
-    await keys.last_uses.save()
-    assert advice not in (await browser.get("/ui/keys")).text
+    await browser.post("/ui/keys", data={"name": "ci", "role": "viewer"})
+    page = await browser.get("/ui/keys")
+    assert 'class="notice' not in page.text.partition("<h1>")[2]
+    assert "If you did not copy it, revoke it" in text_of(page).partition("Existing keys")[2]
 
 
 async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncClient, clock: Clock) -> None:

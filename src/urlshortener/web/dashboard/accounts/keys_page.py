@@ -32,7 +32,6 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import local_time, translate
 
 _MAX_REVOKED_KEYS = 20
-_NEW_KEY_AGE = timedelta(minutes=10)
 _SUGGESTED_LIFETIME_DAYS = (30, 90, 365)
 _NUMBERED_NAME = re.compile(r"(.+) \(([0-9]{1,6})\)")
 
@@ -136,7 +135,6 @@ class KeyPages:
             errors=error_messages(error, ("name", "role", "end")),
             created=created,
             secret=secret,
-            just_created=_just_created(keys, principal, self._now()),
             saved="" if may_be_forged(request) else request.query_params.get("saved", ""),
             cancelled="cancelled" in request.query_params,
             affects_retries="retries" in request.query_params,
@@ -160,12 +158,6 @@ class KeyPages:
             zone=reader_zone(request),
             now=self._now(),
         )
-
-
-def _just_created(keys: Sequence[ApiKey], principal: Principal, now: datetime) -> ApiKey | None:
-    """Return the newest unused key that this person has created recently. They may not have copied it."""
-    unused = (key for key in keys if key.created_by == principal.name and not key.last_used_at)
-    return next((key for key in unused if now - key.created_at < _NEW_KEY_AGE), None)
 
 
 def _replacements(keys: Sequence[ApiKey], now: datetime) -> Mapping[UUID, ApiKey]:
