@@ -81,6 +81,12 @@ async def test_the_examples_list_and_change_a_link_and_read_its_clicks(
     assert (await analytics.get(url, headers={"X-Api-Key": API_KEY})).json()["access_count"] == 0
 
 
+async def test_the_form_describes_each_role_only_in_its_option(browser: httpx.AsyncClient) -> None:
+    page = await browser.post("/ui/keys", data={"name": "", "role": "viewer"})
+    assert "selected>Viewer: read only</option>" in page.text
+    assert "role-hint" not in page.text
+
+
 async def test_usual_expiry_dates_are_suggested(browser: httpx.AsyncClient, clock: Clock) -> None:
     day = clock().date() + timedelta(days=90)
     assert f'<option value="{day}" label="In 90 days">' in (await browser.get("/ui/keys")).text
