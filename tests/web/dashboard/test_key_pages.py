@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.dashboard.pages import follow, shorten, text_of
+from tests.web.dashboard.pages import ANA, follow, shorten, text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.principal import ADMIN, Role
@@ -149,6 +149,14 @@ async def test_a_later_visit_shows_general_advice_instead_of_a_notice_about_the_
     page = await browser.get("/ui/keys")
     assert 'class="notice' not in page.text.partition("<h1>")[2]
     assert "If you did not copy it, revoke it" in text_of(page).partition("Existing keys")[2]
+
+
+async def test_the_empty_list_of_a_replacement_says_where_the_earlier_links_are(browser: httpx.AsyncClient) -> None:
+    await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
+    page = await browser.post("/ui/keys", data=await replacement_form(browser, "ci"))
+    [url] = re.findall(r'href="([^"]+)" aria-label="Links: ci \(2\)"', page.text)
+    assert "earlier links are still listed under the old key" in text_of(await browser.get(url))
+    assert "old key" not in text_of(await browser.get("/ui", params={"created_by": ANA}))
 
 
 async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncClient, clock: Clock) -> None:
