@@ -159,6 +159,14 @@ async def test_the_empty_list_of_a_replacement_says_where_the_earlier_links_are(
     assert "old key" not in text_of(await browser.get("/ui", params={"created_by": ANA}))
 
 
+async def test_revoking_a_key_offers_its_activity_without_suggesting_an_undo(browser: httpx.AsyncClient) -> None:
+    created = await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
+    [key] = re.findall('name="revoke" value="([^"]*)"', created.text)
+    page = await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"}, follow_redirects=True)
+    assert follow(page, "Show its activity") == "/ui/activity?name=key+ci"
+    assert "undo" not in text_of(page).lower()
+
+
 async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncClient, clock: Clock) -> None:
     await browser.post("/ui/keys", data={"name": "ci", "role": "viewer", "end": "2026-11-23"})
     clock.advance(days=1)
