@@ -87,3 +87,13 @@ async def test_every_example_request_in_the_documentation_passes_validation(shor
     for method, path, text in examples:
         response = await shortener.request(method, path, content=text, headers={"Content-Type": "application/json"})
         assert response.status_code in (200, 201, 404, 409), (path, response.text)
+
+
+async def test_each_operation_that_returns_access_count_says_that_it_includes_bots(
+    analytics: httpx.AsyncClient,
+) -> None:
+    operations, _, schemas = (await analytics.get("/docs")).text.partition('<h2 id="schemas">')
+    with_count = [each for each in operations.split("<details>") if "access_count&#34;:" in each]
+    assert with_count and all("The counts include bots." in each for each in with_count)
+    fields = re.findall("<code>access_count</code>.*", schemas)
+    assert fields and all("including those of bots" in each for each in fields)

@@ -129,6 +129,8 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
     ) -> LinkAnalyticsPage:
         """List links, those with the most clicks first.
 
+        The counts include bots. The dashboard's “Clicks by people” is access_count minus bots.
+
         With start or end, only clicks in that period are counted. With code, only the links with these codes are
         listed. Codes without a link are ignored. Without code, links that were never followed are omitted.
         `GET /api/v1/urls?state=unclicked` lists the links without clicks by people.
