@@ -9,9 +9,11 @@ import dataclasses
 import os
 import shlex
 import shutil
+import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
+from urllib.parse import quote
 
 from urlshortener.bootstrap import backends, backup_format, folder_checks
 from urlshortener.bootstrap.count_spool import count_spool
@@ -52,17 +54,38 @@ async def back_up(settings: Settings, path: Path) -> None:
         backup_format.sync_folder(path.parent)
 
 
-def suggest_folder(settings: Settings) -> str | None:
-    """Return a folder for backups, quoted for a shell. Return None unless both databases are SQLite.
+def suggest_command(settings: Settings) -> str | None:
+    """Return a shell command for a backup, or None unless both databases are SQLite.
 
-    It is in the home folder if that is writable. Otherwise, as in the container image, it is in DATA_DIR.
+    The command sets variables, because cron lacks the service's environment.
     """
     if {settings.links_url.scheme, settings.stats_url.scheme} != {"sqlite"}:
         return None
+    data_dir = str(settings.data_dir.absolute())
+    defaults = _backup_variables(Settings.read({"DATA_DIR": data_dir}))
+    changed = {name: value for name, value in _backup_variables(settings).items() if value != defaults[name]}
+    variables = " ".join(f"{name}={shlex.quote(value)}" for name, value in {"DATA_DIR": data_dir, **changed}.items())
+    command = shlex.join([sys.executable, "-m", "urlshortener", "backup", "--keep", "14", _suggest_folder(settings)])
+    return f"{variables} {command}"
+
+
+def _backup_variables(settings: Settings) -> dict[str, str]:
+    """Return the settings that locate the data, and those that are needed to count the events in the spool."""
+    return {
+        "LINKS_URL": f"sqlite:///{quote(str(Path(settings.links_url.path).absolute()))}",
+        "STATS_URL": f"sqlite:///{quote(str(Path(settings.stats_url.path).absolute()))}",
+        "SPOOL_DIR": str(settings.spool_dir.absolute()),
+        "TIMEZONE": str(settings.timezone),
+        "GEO_DATABASE": str(settings.geo_database.absolute() if settings.geo_database else ""),
+    }
+
+
+def _suggest_folder(settings: Settings) -> str:
+    """Return a folder for backups: in the home folder if that is writable, or else in DATA_DIR, as in a container."""
     # The result has no `~`, because with `sudo -u`, the shell would insert the home folder of another user.
     home = Path(os.path.expanduser("~"))  # noqa: PTH111  # Path.home raises an error if there is no home folder
     folder = home / "urlshortener-backups" if os.access(home, os.W_OK) else settings.data_dir / "backups"
-    return shlex.quote(str(folder.absolute()))
+    return str(folder.absolute())
 
 
 def record_backup(settings: Settings, now: datetime) -> None:

@@ -121,7 +121,7 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
             proxies,
             public_url,
             _doctor_variables(settings),
-            backup_folder=backup.suggest_folder(settings),
+            backup_command=backup.suggest_command(settings),
         ),
         systems={
             "links": _SYSTEMS[settings.links_url.scheme],

@@ -2,15 +2,12 @@
 
 import asyncio
 import ctypes
-import shlex
 import shutil
-import sys
 from datetime import timedelta
 from pathlib import Path
-from urllib.parse import quote
 
 from urlshortener.bootstrap import backends, folder_checks
-from urlshortener.bootstrap.backup import last_backup, suggest_folder
+from urlshortener.bootstrap.backup import last_backup, suggest_command
 from urlshortener.clock import utc_now
 from urlshortener.errors import ConfigError
 from urlshortener.findings import BACKUP, Finding, error, format_size, note, ok
@@ -55,11 +52,10 @@ def _check_folder(folder: Path, min_free_bytes: int) -> Finding:
 
 async def check_backup(settings: Settings) -> list[Finding]:
     """Report when `urlshortener backup` last succeeded. Report nothing unless both databases are SQLite."""
-    folder = suggest_folder(settings)
-    if folder is None or not backends.links_exist(settings):
+    command = suggest_command(settings)
+    if command is None or not backends.links_exist(settings):
         return []
     time = await asyncio.to_thread(last_backup, settings)
-    command = _backup_command(settings, folder)
     advice = Message(
         "Make a backup every day, and copy it to another machine. "
         "The file docs/backups.md in the source code has examples for systemd and Docker. "
@@ -76,27 +72,6 @@ async def check_backup(settings: Settings) -> list[Finding]:
         return [note(BACKUP, Message("the last one is %(days)s days old", days=age.days), advice)]
     # Still show the crontab line, because this backup may have been made by hand.
     return [ok(BACKUP, Message("the last one was made on %(day)s", day=time.date()), advice)]
-
-
-def _backup_command(settings: Settings, backup_folder: str) -> str:
-    """Return a shell command for a backup. It sets variables, because cron lacks the service's environment."""
-    folder = str(settings.data_dir.absolute())
-    defaults = _backup_variables(Settings.read({"DATA_DIR": folder}))
-    changed = {name: value for name, value in _backup_variables(settings).items() if value != defaults[name]}
-    variables = " ".join(f"{name}={shlex.quote(value)}" for name, value in {"DATA_DIR": folder, **changed}.items())
-    command = shlex.join([sys.executable, "-m", "urlshortener", "backup", "--keep", "14"])
-    return f"{variables} {command} {backup_folder}"
-
-
-def _backup_variables(settings: Settings) -> dict[str, str]:
-    """Return the settings that locate the data, and those that are needed to count the events in the spool."""
-    return {
-        "LINKS_URL": f"sqlite:///{quote(str(Path(settings.links_url.path).absolute()))}",
-        "STATS_URL": f"sqlite:///{quote(str(Path(settings.stats_url.path).absolute()))}",
-        "SPOOL_DIR": str(settings.spool_dir.absolute()),
-        "TIMEZONE": str(settings.timezone),
-        "GEO_DATABASE": str(settings.geo_database.absolute() if settings.geo_database else ""),
-    }
 
 
 async def check_clock(_: Settings) -> list[Finding]:

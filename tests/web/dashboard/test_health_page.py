@@ -5,8 +5,10 @@ import re
 import shlex
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from ipaddress import ip_network
 from itertools import repeat
+from pathlib import Path
 from unittest.mock import AsyncMock
 
 import httpx
@@ -15,9 +17,12 @@ from starlette.datastructures import Headers
 from starlette.requests import Request
 
 from tests.web.dashboard.pages import text_of
+from urlshortener.bootstrap.backup import suggest_command
+from urlshortener.cli.machine_checks import check_backup
 from urlshortener.errors import StoreUnavailable
 from urlshortener.findings import BACKUP, MISSING_CLICKS, Finding, Level, error, note, ok
 from urlshortener.principal import Principal, Role
+from urlshortener.settings import Settings
 from urlshortener.web.dashboard.health_page import HealthPage
 from urlshortener.web.dashboard.render import PRINCIPAL
 from urlshortener.web.public_url import PublicUrl
@@ -154,13 +159,21 @@ async def test_the_doctor_command_has_the_settings_and_names_the_secrets() -> No
     assert "secret environment variables: LINKS_URL" in text
 
 
-@pytest.mark.parametrize("folder", ["/data/backups", None])
-async def test_backup_commands_are_shown_only_if_they_support_the_databases(folder: str | None) -> None:
+@pytest.mark.parametrize("command", ["python -m urlshortener backup /data/backups", None])
+async def test_backup_commands_are_shown_only_if_they_support_the_databases(command: str | None) -> None:
     examine, waiting = AsyncMock(return_value=[]), AsyncMock(return_value=0)
-    text = await show(HealthPage(examine, waiting, PROXIES, PublicUrl(PROXIES, ""), {}, backup_folder=folder))
+    text = await show(HealthPage(examine, waiting, PROXIES, PublicUrl(PROXIES, ""), {}, backup_command=command))
     commands = re.findall("-m urlshortener ([a-z]+)", text)
-    assert commands == (["doctor", "backup", "restore"] if folder else ["doctor"])
-    assert ("backup --keep 14 /data/backups" in text) == bool(folder)
+    assert commands == (["doctor", "backup", "restore"] if command else ["doctor"])
+
+
+async def test_the_page_shows_the_same_backup_command_as_its_check(tmp_path: Path) -> None:
+    variables = {"DATA_DIR": str(tmp_path), "SHORTENER_PORT": "80", "TIMEZONE": "Asia/Tokyo"}
+    settings = Settings.read(variables)
+    (tmp_path / "links.db").touch()
+    command, examine, waiting = suggest_command(settings), partial(check_backup, settings), AsyncMock(return_value=0)
+    text = await show(HealthPage(examine, waiting, PROXIES, PublicUrl(PROXIES, ""), variables, backup_command=command))
+    assert command and text.count(command) == text.count("backup --keep") == 3  # the advice, its crontab line, the list
 
 
 async def test_a_recent_backup_is_shown_before_the_warnings(

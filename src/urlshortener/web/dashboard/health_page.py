@@ -24,7 +24,7 @@ class HealthPage:
     """Runs the checks at most every 5 seconds, however many people look at the page.
 
     `variables` are the environment variables that configure the service. Secrets have the value None.
-    `backup_folder` is quoted for a shell. It is None if the command `backup` does not support the databases.
+    `backup_command` is the one that `doctor` suggests. It is None if `backup` does not support the databases.
     """
 
     def __init__(
@@ -35,14 +35,14 @@ class HealthPage:
         public_url: PublicUrl,
         variables: Mapping[str, str | None],
         *,
-        backup_folder: str | None = None,
+        backup_command: str | None = None,
     ) -> None:
         self._examine = examine
         self._read_waiting = read_waiting
         self._proxies = proxies
         self._public_url = public_url
         self._variables = variables
-        self._backup_folder = backup_folder
+        self._backup_command = backup_command
         self._checks: asyncio.Future[Sequence[Finding]] | None = None
         self._started_at = 0.0
 
@@ -59,7 +59,7 @@ class HealthPage:
             waiting=waiting,
             host=request.url.netloc,
             program=" ".join([*assignments, shlex.quote(sys.executable), "-m urlshortener"]),
-            backup_folder=self._backup_folder,
+            backup_command=self._backup_command,
             secret_names=[name for name, value in self._variables.items() if value is None],
         )
 
