@@ -49,6 +49,8 @@ def fill(template: str, values: Mapping[str, object]) -> str:
 
 def with_plain_numbers(text: object) -> str:
     """Return a text in English. If it is a Message, its numbers have no thousands separators."""
+    if isinstance(text, datetime):
+        return str(_in_english(text))
     if not isinstance(text, Message) or not text.values:
         return str(text)
     template = text.plural_template if text.plural_template and text.values["num"] != 1 else text.template

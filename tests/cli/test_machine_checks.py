@@ -49,6 +49,13 @@ async def test_a_missing_or_old_backup_is_reported(tmp_path: Path) -> None:
     assert _has(await machine_checks.check_backup(settings), Level.OK, f"made on {time.date()}")
 
 
+async def test_the_last_backup_is_reported_with_its_time_of_day(tmp_path: Path) -> None:
+    settings = Settings.read({"DATA_DIR": str(tmp_path), "TIMEZONE": "Asia/Tokyo"})
+    (tmp_path / "links.db").touch()
+    record_backup(settings, time := utc_now())
+    assert _has(await machine_checks.check_backup(settings), Level.OK, f"{time:%Y-%m-%d %H:%M} UTC")
+
+
 @pytest.mark.parametrize("has_home", [True, False])
 async def test_the_suggested_folder_for_backups_is_writable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_home: bool

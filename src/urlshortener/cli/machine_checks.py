@@ -71,7 +71,7 @@ async def check_backup(settings: Settings) -> list[Finding]:
     if age > _MAX_BACKUP_AGE:
         return [note(BACKUP, Message("the last one is %(days)s days old", days=age.days), advice)]
     # Still show the crontab line, because this backup may have been made by hand.
-    return [ok(BACKUP, Message("the last one was made on %(day)s", day=time.date()), advice)]
+    return [ok(BACKUP, Message("the last one was made on %(time)s UTC", time=time), advice)]
 
 
 async def check_clock(_: Settings) -> list[Finding]:
