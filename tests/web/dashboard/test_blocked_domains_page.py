@@ -419,6 +419,16 @@ async def test_the_menu_of_an_expired_link_offers_the_domain_of_its_target_after
     assert 'value="evil.example"' in (await browser.get(PAGE, params={"link": "old"})).text
 
 
+async def test_the_page_says_why_it_offers_the_target_after_expiry(browser: httpx.AsyncClient, clock: Clock) -> None:
+    await shorten(browser, "good.example", code="old", expires_at=str(clock.at.date()), expired_url="evil.example")
+    await shorten(browser, "good.example", code="plain", expires_at=str(clock.at.date()))
+    assert "after expiry" not in text_of(await browser.get(PAGE, params={"link": "old"}))
+    clock.advance(days=1)
+    reason = "The link /old has expired. Its target after expiry is on evil.example."
+    assert reason in text_of(await browser.get(PAGE, params={"link": "old"}))
+    assert "after expiry" not in text_of(await browser.get(PAGE, params={"link": "plain"}))
+
+
 async def test_unblocking_a_domain_names_subdomains_that_stay_blocked(browser: httpx.AsyncClient) -> None:
     for domain in ("login.evil.example", "evil.example", "notevil.example"):
         await submit(browser, domain=domain)

@@ -13,6 +13,7 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.blocklist.store import BlockedDomain, BlockedDomainStore
 from urlshortener.errors import InvalidRequest, InvalidUrl, NotFound, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
+from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ACTIVE, DISABLED, EXPIRED, SCHEDULED, LinkFilter
 from urlshortener.links.service import LinkService
@@ -71,8 +72,8 @@ class BlockedDomainsPage:
             return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain, 'unblocked': 1})}")
         typed = form.get("domain", "")
         try:
-            if target := await self._target_of_short_link(request, principal, typed):
-                domain = _domain_of_target(target)  # not blocked yet, because the admin has not seen it
+            if link := await self._find_link(request, principal, typed):
+                domain = self._current_domain(link)  # not blocked yet, because the admin has not seen it
             else:
                 domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
                 await self._store.block(principal, domain)
@@ -82,13 +83,15 @@ class BlockedDomainsPage:
 
     async def _show_for_link(self, request: Request, principal: Principal, code: str) -> Response:
         try:
-            domain = _domain_of_target(await self._target_of_short_link(request, principal, f"/{code}"))
+            link = await self._find_link(request, principal, f"/{code}")
+            domain = self._current_domain(link) if link else ""
         except InvalidRequest as error:
             return await self._page(request, principal, error=error)
-        return await self._page(request, principal, domain=domain)
+        expired_code = link.code if link and self._target_after_expiry(link) else ""
+        return await self._page(request, principal, domain=domain, expired_code=expired_code)
 
-    async def _target_of_short_link(self, request: Request, principal: Principal, text: str) -> str:
-        """Return where a short URL leads, or an empty string if the text is not the URL of a link.
+    async def _find_link(self, request: Request, principal: Principal, text: str) -> Link | None:
+        """Return the link with this short URL, or None if the text is not the URL of a link.
 
         Raises NotFound for a path without a link, such as `/report.pdf`, which could be mistaken for a domain.
         """
@@ -98,10 +101,15 @@ class BlockedDomainsPage:
         link = await self._links.find_ignoring_case(principal, code) if code != url else None
         if link is None and is_path:
             raise NotFound(Message("No link has this code."))
-        if link is None:
-            return ""
-        has_expired = link.expires_at is not None and link.expires_at <= self._now()
-        return link.expired_url if has_expired and link.expired_url else link.target
+        return link
+
+    def _current_domain(self, link: Link) -> str:
+        """Return the domain to which a link leads now. Raises InvalidUrl if it cannot be blocked."""
+        return _domain_of_target(self._target_after_expiry(link) or link.target)
+
+    def _target_after_expiry(self, link: Link) -> str | None:
+        """Return None if the link has not expired, or has no target after expiry."""
+        return link.expired_url if link.expires_at is not None and link.expires_at <= self._now() else None
 
     async def _page(
         self,
@@ -109,6 +117,7 @@ class BlockedDomainsPage:
         principal: Principal,
         *,
         domain: str = "",
+        expired_code: str = "",  # of the link whose target after expiry has this domain
         typed: str = "",
         error: InvalidRequest | None = None,
     ) -> Response:
@@ -122,6 +131,7 @@ class BlockedDomainsPage:
         return await render(
             "blocked_domains.html",
             domain=domain,
+            expired_code=expired_code,
             blocking_domain=blocking_domain,
             parent=parent,
             parent_has_other_links=parent_count is not None and link_count is not None and parent_count > link_count,
