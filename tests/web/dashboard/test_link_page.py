@@ -157,9 +157,9 @@ async def test_the_previous_period_is_drawn_only_if_its_first_half_has_clicks(
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", n, clock.at - timedelta(days=days_ago)) for n in range(30)])
-    page = await browser.get("/ui/links/cat?period=7d&why=1")
+    page = await browser.get("/ui/links/cat?period=7d")
     assert ('class="previous"' in page.text) == is_drawn
-    assert ("is not drawn, because its clicks began on Nov 14." in text_of(page)) != is_drawn
+    assert ("is not drawn, because it had no clicks before Nov 14." in text_of(page)) != is_drawn
 
 
 async def test_a_previous_period_that_is_not_drawn_does_not_affect_the_scale(
@@ -175,16 +175,14 @@ async def test_a_previous_period_that_is_not_drawn_does_not_affect_the_scale(
     assert before and await graph() == before
 
 
-@pytest.mark.parametrize(
-    ("days_ago", "expected", "previous"), [(8, "0", "30 clicks began late"), (12, "0 -100%", "30")]
-)
+@pytest.mark.parametrize(("days_ago", "expected"), [(8, "0"), (12, "0 -100%")])
 async def test_there_is_no_percentage_if_clicks_began_late_in_the_previous_period(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, *, days_ago: int, expected: str, previous: str
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, *, days_ago: int, expected: str
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", n, clock.at - timedelta(days=days_ago)) for n in range(30)])
     shown = figures(await browser.get("/ui/links/cat?period=7d"))
-    assert (shown["Clicks by people"], shown["Previous period"]) == (expected, previous)
+    assert (shown["Clicks by people"], shown["Previous period"]) == (expected, "30")
     explained = text_of(await browser.get("/ui/links/cat?period=7d&why=1"))
     assert ("No percentage is shown" in explained) == ("%" not in expected)
 
