@@ -339,7 +339,7 @@ def test_closing_the_last_section_of_the_form_keeps_the_focus_on_a_phone(chromiu
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         page.locator("#url").fill("https://example.com/")
-        first, last = page.get_by_text("Title, tags, expiry"), page.get_by_text("Subpages, parameters")
+        first, last = page.get_by_text("Title, tags, expiry"), page.get_by_text("Pass on parameters and subpages")
         for summary in (first, last, first, last):
             summary.press("Enter")
         expect(page.locator(".shorten [open]")).to_have_count(0)
@@ -355,11 +355,11 @@ def test_an_action_keeps_only_edited_sections_of_the_form_open(chromium: Browser
         expect(page.get_by_text(re.compile("^Disabled /"))).to_be_visible()
         expect(page.locator(".htmx-settling")).to_have_count(0)
         expect(page.locator(".shorten [open]")).to_have_count(0)
-        page.get_by_text("Subpages, parameters").click()
+        page.get_by_text("Pass on parameters and subpages").click()
         page.get_by_label("Parameters added").select_option("never")
         page.get_by_role("button", name="Undo").click()
         expect(page.get_by_text(re.compile("^Enabled /"))).to_be_visible()
-        expect(page.locator(".shorten [open] > summary")).to_have_text("Subpages, parameters")
+        expect(page.locator(".shorten [open] > summary")).to_have_text("Pass on parameters and subpages")
         expect(page.get_by_label("Parameters added")).to_have_value("never")
 
 

@@ -306,7 +306,7 @@ async def test_the_settings_say_that_a_new_source_applies_to_earlier_clicks(
     browser: httpx.AsyncClient, query: str, *, has_hint: bool
 ) -> None:
     await shorten(browser, f"https://example.com/{query}", code="cat")
-    assert ("also show earlier clicks" in text_of(await browser.get("/ui/links/cat?tab=settings"))) == has_hint
+    assert ("count for the new source too" in text_of(await browser.get("/ui/links/cat?tab=settings"))) == has_hint
 
 
 @pytest.mark.parametrize(("language", "code"), [("de", "gruesse-muenchen"), ("en", "grusse-munchen")])
