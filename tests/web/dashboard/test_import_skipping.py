@@ -187,6 +187,18 @@ async def test_a_code_is_repeated_even_if_the_other_row_has_an_error(browser: ht
     assert codes_in(await browser.get((await finish(browser, page)).headers["Location"])) == ["cat"]
 
 
+@pytest.mark.parametrize(
+    ("last_row", "errors", "created"),
+    [("example.com/b,bee", "row 3.", ["ant", "bee"]), ("example.com/b,ANT", "row 2, row 3, row 4.", [])],
+)
+async def test_an_exact_copy_does_not_cause_an_error_in_the_first_row(
+    browser: httpx.AsyncClient, last_row: str, errors: str, created: list[str]
+) -> None:
+    page = await check(browser, f"url,code\nexample.com/a,ant\nexample.com/a,ant\n{last_row}\nexample.com/c,cat")
+    assert f"cannot be created yet: {errors}" in text_of(page)
+    assert codes_in(await browser.get((await finish(browser, page)).headers["Location"])) == [*created, "cat"]
+
+
 async def test_a_row_that_was_pasted_twice_is_marked(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,Foo\nexample.com/a,x\nexample.com/a,y\nexample.com/a,x")
     assert "as an earlier row: row 4 " in text_of(page) and "Same as row 2" in text_of(page)

@@ -89,12 +89,10 @@ def _rows_without_suggestion(table: LinkTable, errors: Mapping[int, InvalidReque
 
     Suggesting another code for one of them would create the same link twice.
     """
-    positions = sorted(errors)
-    repeated = table.only(positions).repeated_rows
+    repeated = table.first_part().repeated_rows
     first_numbers = set(repeated.values())
-    originals = {each for each in positions if table.numbers[each] in first_numbers}
-    copies = {positions[index] for index in repeated}
-    return copies | {each for each in originals if isinstance(errors[each], RepeatedCode)}
+    originals = {each for each in errors if table.numbers[each] in first_numbers}
+    return repeated.keys() | {each for each in originals if isinstance(errors[each], RepeatedCode)}
 
 
 async def _find_candidates(

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import tzinfo
 from itertools import chain
 
-from urlshortener.errors import CodeTaken, InvalidRequest, LinkExists
+from urlshortener.errors import CodeTaken, InvalidRequest, LinkExists, RepeatedCode
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
@@ -64,11 +64,14 @@ class Importer:
 
     async def check(self, table: LinkTable) -> Errors:
         """Return the errors of the rows, without creating a link."""
-        new, errors = await self._read_rows(table)
+        rows, errors = await self._read_rows(table)
+        copies = await asyncio.to_thread(_find_copies, table.first_part(), rows)
+        new = {position: row for position, row in rows.items() if position not in copies}
         found = await self.links.check_many(self.principal, list(new.values()), self.own_hosts)
         errors |= {position: error for position, error in zip(new, found, strict=True) if error is not None}
         errors |= await self.updates.find_existing(table, errors)
         errors |= find_repeated_codes(table, new, errors)
+        errors |= {copy: errors.get(first, RepeatedCode(rows[copy].code or "")) for copy, first in copies.items()}
         taken = {each: error.taken for each, error in errors_to_correct(errors).items() if isinstance(error, CodeTaken)}
         links = await self.links.get_many(self.principal, list(taken.values()))
         return errors | {position: taken_code_error(links[code]) for position, code in taken.items() if code in links}
@@ -156,6 +159,15 @@ class Importer:
         rows = await asyncio.to_thread(lambda: table.first_part().links(self.zone))
         links = {position: row for position, row in rows.items() if isinstance(row, NewLink)}
         return links, {position: row for position, row in rows.items() if isinstance(row, InvalidRequest)}
+
+
+def _find_copies(table: LinkTable, rows: Mapping[int, NewLink]) -> Mapping[int, int]:
+    """Map the position of each repeated row with a code to that of its first occurrence.
+
+    A copy must not cause an error in the first row. Otherwise, skipping the errors would create no link for this code.
+    """
+    positions = {number: position for position, number in enumerate(table.numbers)}
+    return {copy: positions[first] for copy, first in table.repeated_rows.items() if copy in rows and rows[copy].code}
 
 
 def errors_to_correct(errors: Errors) -> Errors:
