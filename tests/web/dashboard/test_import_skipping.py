@@ -5,7 +5,7 @@ import re
 import httpx
 import pytest
 
-from tests.web.dashboard.imports import TableForm, check, codes_in, corrected, finish, send
+from tests.web.dashboard.imports import TableForm, check, codes_in, corrected, create, finish, send
 from tests.web.dashboard.pages import shorten, text_of
 from urlshortener.web.dashboard.imports.table import PART_ROWS
 
@@ -227,3 +227,11 @@ async def test_no_code_is_suggested_for_thousands_of_accents(browser: httpx.Asyn
     for accents, is_suggested in ((2, True), (5_000, False)):
         page = await check(browser, "url,code\nexample.com/a,cafe" + "\u0301\u0316" * accents)
         assert ("Use /cafe" in page.text) == is_suggested
+
+
+async def test_a_space_in_a_url_is_pointed_out_but_accepted(browser: httpx.AsyncClient) -> None:
+    rows = [f"example.com/{number}" for number in range(150)]
+    page = await check(browser, "\n".join(["url", *rows, "example.com/garden chair"]))
+    assert "These URLs contain a space. If it is a mistake, remove it: row 152 " in text_of(page)
+    assert 'id="url-150"' in page.text and "No errors found" not in page.text
+    assert (await create(browser, TableForm(page.text).fields))[-1]["url"] == "https://example.com/garden%20chair"

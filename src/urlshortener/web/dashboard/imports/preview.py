@@ -1,7 +1,7 @@
 """The page on which an imported table is checked and corrected."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Container, Mapping, Sequence
 from typing import Any
 
 from starlette.responses import Response
@@ -58,6 +58,7 @@ async def show_preview(
         conflicts=findings.errors.conflicts,
         existing=findings.existing,
         duplicates=findings.duplicates,
+        with_spaces=_find_spaces(table, {*findings.errors.messages, *findings.existing}),
         replaced=replaced,
         replacements=findings.replacements,
         replacements_field=format_replacements(findings.replacements),
@@ -76,6 +77,14 @@ async def show_preview(
         max_updates=MAX_UPDATES,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
     )
+
+
+def _find_spaces(table: LinkTable, ignored: Container[int]) -> Sequence[int]:
+    """Return the positions in the first part whose URL contains a space. It is valid, but often a typo."""
+    place = table.columns.index("url")
+    return [
+        each for each, row in enumerate(table.rows[:PART_ROWS]) if " " in row[place].strip() and each not in ignored
+    ]
 
 
 def _only_changes_targets(new_count: int, findings: Findings) -> bool:
