@@ -83,7 +83,7 @@ async def test_the_examples_list_and_change_a_link_and_read_its_clicks(
 
 async def test_the_form_describes_each_role_only_in_its_option(browser: httpx.AsyncClient) -> None:
     page = await browser.post("/ui/keys", data={"name": "", "role": "viewer"})
-    assert "selected>Viewer: read only</option>" in page.text
+    assert "selected>Viewer: read links and clicks</option>" in page.text
     assert "role-hint" not in page.text
 
 
