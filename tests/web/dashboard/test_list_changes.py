@@ -377,6 +377,6 @@ async def test_the_confirmation_names_the_newest_links_that_match(browser: httpx
     await shorten(browser, "https://example.com/", code="unrelated")
     await change(browser, action="disable", code="shop6")
     text = text_of(await change(browser, "/ui/change?domain=shop.example", action="disable", all="yes"))
-    assert re.findall(r"/(shop\d)", text) == ["shop7", "shop6", "shop5"] and "unrelated" not in text
+    assert re.findall(r"/(shop\d)", text) == ["shop7", "shop6", "shop5", "shop4", "shop3"] and "unrelated" not in text
     assert "/shop7 Sale https://shop.example/7 /shop6 disabled https://shop.example/6" in text
-    assert "and 5 other links" in text
+    assert "and 3 other links" in text

@@ -47,7 +47,7 @@ from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import format_date, translate
 
-_MAX_EXAMPLES = 3  # the links that a confirmation names
+_MAX_EXAMPLES = 5  # the links that a confirmation names
 _FIELDS_OF_A_STEP = (
     "action",
     "tag",
