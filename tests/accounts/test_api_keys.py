@@ -64,14 +64,6 @@ async def test_a_key_remembers_which_key_it_replaces(keys: ApiKeys) -> None:
     assert await keys.find(old_secret) is not None
 
 
-async def test_revoking_the_second_of_three_keys_makes_the_third_replace_the_first(keys: ApiKeys) -> None:
-    first, _ = await keys.create(ADMIN, "first", Role.EDITOR)
-    second, _ = await keys.create(ADMIN, "second", Role.EDITOR, replaces=first.id)
-    await keys.create(ADMIN, "third", Role.EDITOR, replaces=second.id)
-    await keys.revoke(ADMIN, second.id)
-    assert {key.name: key.replaces for key in await keys.list(ADMIN)} == {"first": None, "third": first.id}
-
-
 async def test_a_key_expires(keys: ApiKeys, clock: Clock) -> None:
     _, secret = await keys.create(ADMIN, "newsletter", Role.EDITOR, clock.now + timedelta(days=1))
     assert await keys.find(secret) == EDITOR

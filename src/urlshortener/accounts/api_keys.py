@@ -36,6 +36,7 @@ _FRESH_SECONDS = 0.5  # how long a key is cached; a revoked key stops working af
 _STALE_SECONDS = 3600.0  # how long a known key can read while the database is unavailable
 _CHECK_SECONDS = 1.0
 _MAX_KNOWN_KEYS = 10_000
+_MAX_REVOKED_KEYS = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,12 +136,12 @@ class ApiKeys:
         statement = statement.order_by(api_keys.c.created_at.desc())
         return await self._database.read(lambda connection: _read_keys(connection, statement))
 
-    async def list_revoked(self, principal: Principal, limit: int) -> Sequence[ApiKey]:
-        """Return the revoked keys of the principal's space, most recently revoked first. Raises Forbidden."""
+    async def list_revoked(self, principal: Principal) -> Sequence[ApiKey]:
+        """Return up to 1,000 revoked keys of the principal's space, most recently revoked first. Raises Forbidden."""
         principal.require(Role.ADMIN)
         is_listed = api_keys.c.revoked_at.is_not(None), api_keys.c.space == principal.space
         statement = select(*columns_of(ApiKey, api_keys)).where(*is_listed)
-        statement = statement.order_by(api_keys.c.revoked_at.desc()).limit(limit)
+        statement = statement.order_by(api_keys.c.revoked_at.desc()).limit(_MAX_REVOKED_KEYS)
         return await self._database.read(lambda connection: _read_keys(connection, statement))
 
     async def change_role(self, principal: Principal, id_: UUID, role: Role) -> ApiKey | None:
@@ -167,7 +168,6 @@ class ApiKeys:
         """Revoke a key of the principal's space. It stops working within a second.
 
         Its unused invitations are cancelled, as described in `cancel_invitations`.
-        Its replacements inherit its `replaces`, so an older key in the same chain is still marked as replaced.
         Return False if there is no such key. Raises Forbidden.
         """
         principal.require(Role.ADMIN)
@@ -175,11 +175,10 @@ class ApiKeys:
         statement = update(api_keys).where(_is_not_revoked(id_, principal.space)).values(revoked_at=now)
 
         async def work(connection: AsyncConnection) -> bool:
-            key = (await connection.execute(statement.returning(api_keys.c.name, api_keys.c.replaces))).first()
-            if key is None:
+            name = await connection.scalar(statement.returning(api_keys.c.name))
+            if name is None:
                 return False
-            await connection.execute(update(api_keys).filter_by(replaces=id_).values(replaces=key.replaces))
-            account = KEY_NAME_PREFIX + key.name
+            account = KEY_NAME_PREFIX + name
             change = AccountChange(now, principal.name, Action.KEY_REVOKED, account, space=principal.space)
             await record(connection, self._database, change)
             await cancel_invitations(connection, change)

@@ -12,7 +12,6 @@ from urlshortener.accounts.people import People, Person
 from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import Principal
 
-_MAX_REVOKED_KEYS = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +58,7 @@ class CredentialFinder:
 
     async def _grants(self, principal: Principal, keys: Sequence[ApiKey]) -> Sequence[Grant]:
         """Return the recorded grants and the creation of each key, which earlier versions did not record."""
-        revoked = await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS)
+        revoked = await self._keys.list_revoked(principal)
         created = (
             Grant(key.created_by, key.principal_name, Action.KEY_CREATED, key.created_at, key.created_at)
             for key in (*keys, *revoked)

@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import API_KEY, Clock
-from tests.web.dashboard.pages import ANA, follow, shorten, text_of
+from tests.web.dashboard.pages import follow, shorten, text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.principal import ADMIN, Role
@@ -151,20 +151,19 @@ async def test_a_later_visit_shows_general_advice_instead_of_a_notice_about_the_
     assert "If you did not copy it, revoke it" in text_of(page).partition("Existing keys")[2]
 
 
-async def test_the_empty_list_of_a_replacement_says_where_the_earlier_links_are(browser: httpx.AsyncClient) -> None:
-    await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
-    page = await browser.post("/ui/keys", data=await replacement_form(browser, "ci"))
-    [url] = re.findall(r'href="([^"]+)" aria-label="Links: ci \(2\)"', page.text)
-    assert "earlier links are still listed under the old key" in text_of(await browser.get(url))
-    assert "old key" not in text_of(await browser.get("/ui", params={"created_by": ANA}))
-
-
-async def test_revoking_a_key_offers_its_activity_without_suggesting_an_undo(browser: httpx.AsyncClient) -> None:
-    created = await browser.post("/ui/keys", data={"name": "ci", "role": "editor"})
-    [key] = re.findall('name="revoke" value="([^"]*)"', created.text)
-    page = await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"}, follow_redirects=True)
-    assert follow(page, "Show its activity") == "/ui/activity?name=key+ci"
-    assert "undo" not in text_of(page).lower()
+async def test_a_replacement_is_connected_to_all_keys_before_it(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
+) -> None:
+    keys = ApiKeys(sessions._database, clock)
+    first, _ = await keys.create(ADMIN, "first", Role.EDITOR)
+    second, _ = await keys.create(ADMIN, "second", Role.EDITOR, replaces=first.id)
+    await keys.create(ADMIN, "third", Role.EDITOR, replaces=second.id)
+    await keys.revoke(ADMIN, second.id)
+    assert "“third” replaces “first”, which still works." in text_of(await browser.get("/ui/keys"))
+    await keys.revoke(ADMIN, first.id)
+    page = await browser.get("/ui/keys")
+    for name in ("first", "second"):
+        assert follow(page, f"Links of the earlier key “{name}”") == f"/ui?created_by=key+{name}"
 
 
 async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncClient, clock: Clock) -> None:

@@ -2,8 +2,9 @@
 
 import re
 import shlex
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, tzinfo
+from itertools import islice
 from urllib.parse import urlencode
 from uuid import UUID
 
@@ -31,7 +32,8 @@ from urlshortener.web.dashboard.render import (
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import local_time, translate
 
-_MAX_REVOKED_KEYS = 20
+_MAX_SHOWN_REVOKED_KEYS = 20
+_MAX_PREDECESSORS = 10
 _SUGGESTED_LIFETIME_DAYS = (30, 90, 365)
 _NUMBERED_NAME = re.compile(r"(.+) \(([0-9]{1,6})\)")
 
@@ -95,7 +97,10 @@ class KeyPages:
         if key and "confirmed" not in form:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
-            consequence = _consequence_of_revoking(key, _replacements(keys, self._now()).get(key.id), zone)
+            predecessors = _predecessors(keys, await self._keys.list_revoked(principal))
+            consequence = _consequence_of_revoking(
+                key, _replacements(keys, predecessors, self._now()).get(key.id), zone
+            )
             fields = {"revoke": key_id, **return_fields(form)}
             credentials = await self._credentials.find(principal, key.principal_name)
             return await ask_to_confirm(
@@ -126,7 +131,8 @@ class KeyPages:
         key, role = secret or "KEY", Role(created.role) if created else Role.EDITOR
         revoked = "" if may_be_forged(request) else request.query_params.get("revoked", "")
         keys = await self._keys.list(principal)
-        revoked_keys = await self._keys.list_revoked(principal, _MAX_REVOKED_KEYS)
+        revoked_keys = await self._keys.list_revoked(principal)
+        predecessors = _predecessors(keys, revoked_keys)
         if replaced and not form:
             form = _replacement_form(replaced, {old.name for old in (*keys, *revoked_keys)}, today)
         return await render(
@@ -141,9 +147,10 @@ class KeyPages:
             revoked=revoked,
             credentials=revoked and await self._credentials.find(principal, revoked),
             keys=keys,
-            revoked_keys=revoked_keys,
+            revoked_keys=revoked_keys[:_MAX_SHOWN_REVOKED_KEYS],
             replaced=replaced,
-            replacements=_replacements(keys, self._now()),
+            predecessors=predecessors,
+            replacements=_replacements(keys, predecessors, self._now()),
             roles=KEY_ROLE_DESCRIPTIONS,
             today=today,
             suggested_dates={days: today + timedelta(days=days) for days in _SUGGESTED_LIFETIME_DAYS},
@@ -160,9 +167,23 @@ class KeyPages:
         )
 
 
-def _replacements(keys: Sequence[ApiKey], now: datetime) -> Mapping[UUID, ApiKey]:
+def _predecessors(keys: Sequence[ApiKey], revoked_keys: Sequence[ApiKey]) -> Mapping[UUID, Sequence[ApiKey]]:
+    """For the id of each key, return the key that it has replaced, then the one before that, and so on."""
+    by_id = {key.id: key for key in (*keys, *revoked_keys)}
+
+    def follow(key: ApiKey) -> Iterator[ApiKey]:
+        while key.replaces in by_id:
+            key = by_id[key.replaces]
+            yield key
+
+    return {key.id: list(islice(follow(key), _MAX_PREDECESSORS)) for key in keys}
+
+
+def _replacements(
+    keys: Sequence[ApiKey], predecessors: Mapping[UUID, Sequence[ApiKey]], now: datetime
+) -> Mapping[UUID, ApiKey]:
     """Return the newest valid replacement of each key, by the id of the old key. `keys` begins with the newest."""
-    return {key.replaces: key for key in reversed(keys) if key.replaces and key.is_valid(now)}
+    return {old.id: key for key in reversed(keys) if key.is_valid(now) for old in predecessors[key.id]}
 
 
 def _consequence_of_revoking(key: ApiKey, replacement: ApiKey | None, zone: tzinfo) -> str:
