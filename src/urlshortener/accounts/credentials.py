@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from heapq import heappop, heappush
@@ -12,6 +13,7 @@ from urlshortener.accounts.people import People, Person
 from urlshortener.errors import StoreUnavailable
 from urlshortener.principal import Principal
 
+_MAX_FORMER_ACCOUNTS = 1_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +57,14 @@ class CredentialFinder:
     async def names(self, principal: Principal) -> Sequence[str]:
         """Return the names of all people and valid keys."""
         return self._valid_names(await self._people.list(principal), await self._keys.list(principal))
+
+    async def similar_names(self, principal: Principal, text: str) -> Sequence[str]:
+        """Return other names that contain a text, in any case. Removed people and revoked keys come last."""
+        people, keys = await self._people.list(principal), await self._keys.list(principal)
+        names = [*(person.email for person in people), *(key.principal_name for key in keys)]
+        with suppress(StoreUnavailable):
+            names += await self._history.former_accounts(principal, _MAX_FORMER_ACCOUNTS)
+        return [name for name in dict.fromkeys(names) if name != text and text.casefold() in name.casefold()]
 
     async def _grants(self, principal: Principal, keys: Sequence[ApiKey]) -> Sequence[Grant]:
         """Return the recorded grants and the creation of each key, which earlier versions did not record."""

@@ -60,6 +60,7 @@ class Grant(NamedTuple):
 
 
 _GRANTING = (Action.KEY_CREATED, Action.INVITED, Action.INVITED_AGAIN, Action.ROLE_CHANGED)
+_REMOVING = (Action.REMOVED, Action.KEY_REVOKED)
 
 
 async def record(connection: AsyncConnection, database: Database, change: AccountChange) -> None:
@@ -100,6 +101,13 @@ class AccountHistory:
         statement = select(*group, *times).where(_COLUMNS.space == principal.space, _COLUMNS.action.in_(_GRANTING))
         rows = await self._database.read_slowly(partial(fetch_all, statement=statement.group_by(*group)))
         return [Grant(*row) for row in rows]
+
+    async def former_accounts(self, principal: Principal, limit: int) -> Sequence[str]:
+        """Return the names of removed people and revoked keys, the latest first. This may read the whole history."""
+        principal.require(Role.ADMIN)
+        statement = select(_COLUMNS.account).where(_COLUMNS.space == principal.space, _COLUMNS.action.in_(_REMOVING))
+        statement = statement.order_by(_COLUMNS.changed_at.desc()).limit(limit)
+        return [name for (name,) in await self._database.read_slowly(partial(fetch_all, statement=statement))]
 
     async def _read(
         self, principal: Principal, limit: int, *conditions: ColumnElement[bool]

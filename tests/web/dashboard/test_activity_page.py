@@ -151,6 +151,16 @@ async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncCl
     assert re.findall('value="([^"]*)"', names) == [ANA, "key News"]
 
 
+async def test_a_part_of_a_name_leads_to_a_person_who_was_removed(browser: httpx.AsyncClient, people: People) -> None:
+    await people.invite(ADMIN, ANA, Role.EDITOR)
+    [person] = await people.list(ADMIN)
+    await people.remove(ADMIN, person.id)
+    page = await browser.get("/ui/activity", params={"name": ANA[:3].upper()})
+    assert f"Similar names: {ANA}" in text_of(page)
+    assert httpx.URL(follow(page, ANA)).params["name"] == ANA
+    assert "Similar names" not in (await browser.get("/ui/activity?name=nobody")).text
+
+
 async def test_keys_that_a_key_has_created_are_pointed_out(
     browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
 ) -> None:

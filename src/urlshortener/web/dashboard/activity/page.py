@@ -104,6 +104,7 @@ class ActivityPage:
             row_undo=await read_result(self._links, principal, result),
             row_undo_path=UNDO_ROW,
             names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
+            similar_names=await self._credentials.similar_names(principal, name) if name and not page.rows else (),
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
             page=page,
