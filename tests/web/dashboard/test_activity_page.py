@@ -159,6 +159,7 @@ async def test_a_part_of_a_name_leads_to_a_person_who_was_removed(browser: httpx
     assert f"Similar names: {ANA}" in text_of(page)
     assert httpx.URL(follow(page, ANA)).params["name"] == ANA
     assert "Similar names" not in (await browser.get("/ui/activity?name=nobody")).text
+    assert ANA not in text_of(await browser.get(page.url, headers={"Sec-Fetch-Site": "cross-site"}))
 
 
 async def test_keys_that_a_key_has_created_are_pointed_out(
