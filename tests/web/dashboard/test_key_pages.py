@@ -166,6 +166,18 @@ async def test_a_replacement_is_connected_to_all_keys_before_it(
         assert follow(page, f"Links of the earlier key “{name}”") == f"/ui?created_by=key+{name}"
 
 
+async def test_a_key_that_still_works_is_pointed_out_after_many_rotations(
+    browser: httpx.AsyncClient, sessions: Sessions, clock: Clock
+) -> None:
+    keys = ApiKeys(sessions._database, clock)
+    key, _ = await keys.create(ADMIN, "forgotten", Role.EDITOR)
+    for number in range(15):
+        key, _ = await keys.create(ADMIN, f"ci {number}", Role.EDITOR, replaces=key.id)
+        await keys.revoke(ADMIN, key.id)
+    await keys.create(ADMIN, "newest", Role.EDITOR, replaces=key.id)
+    assert "“newest” replaces “forgotten”, which still works." in text_of(await browser.get("/ui/keys"))
+
+
 async def test_an_expired_key_is_not_described_as_working(browser: httpx.AsyncClient, clock: Clock) -> None:
     await browser.post("/ui/keys", data={"name": "ci", "role": "viewer", "end": "2026-11-23"})
     clock.advance(days=1)

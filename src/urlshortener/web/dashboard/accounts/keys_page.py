@@ -4,7 +4,6 @@ import re
 import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, tzinfo
-from itertools import islice
 from urllib.parse import urlencode
 from uuid import UUID
 
@@ -33,7 +32,6 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import local_time, translate
 
 _MAX_SHOWN_REVOKED_KEYS = 20
-_MAX_PREDECESSORS = 10
 _SUGGESTED_LIFETIME_DAYS = (30, 90, 365)
 _NUMBERED_NAME = re.compile(r"(.+) \(([0-9]{1,6})\)")
 
@@ -172,11 +170,11 @@ def _predecessors(keys: Sequence[ApiKey], revoked_keys: Sequence[ApiKey]) -> Map
     by_id = {key.id: key for key in (*keys, *revoked_keys)}
 
     def follow(key: ApiKey) -> Iterator[ApiKey]:
-        while key.replaces in by_id:
+        while key.replaces in by_id:  # a key can only replace an existing one, so there are no cycles
             key = by_id[key.replaces]
             yield key
 
-    return {key.id: list(islice(follow(key), _MAX_PREDECESSORS)) for key in keys}
+    return {key.id: list(follow(key)) for key in keys}
 
 
 def _replacements(
