@@ -232,6 +232,16 @@ async def test_no_code_is_suggested_for_thousands_of_accents(browser: httpx.Asyn
 async def test_a_space_in_a_url_is_pointed_out_but_accepted(browser: httpx.AsyncClient) -> None:
     rows = [f"example.com/{number}" for number in range(150)]
     page = await check(browser, "\n".join(["url", *rows, "example.com/garden chair"]))
-    assert "These URLs contain a space. If it is a mistake, remove it: row 152 " in text_of(page)
+    assert "contain a space, which may be a typo: row 152 " in text_of(page)
     assert 'id="url-150"' in page.text and "No errors found" not in page.text
     assert (await create(browser, TableForm(page.text).fields))[-1]["url"] == "https://example.com/garden%20chair"
+
+
+@pytest.mark.parametrize(
+    ("row", "is_marked"),
+    [("example.com/a b,bad code", True), ("example.com/a\u3000b,ant", True), ("exam ple.com/,ant", False)],
+)
+async def test_a_space_is_pointed_out_unless_the_url_has_an_error(
+    browser: httpx.AsyncClient, row: str, *, is_marked: bool
+) -> None:
+    assert ("may be a typo: row 2" in text_of(await check(browser, f"url,code\n{row}"))) == is_marked

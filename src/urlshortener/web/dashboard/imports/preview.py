@@ -1,7 +1,8 @@
 """The page on which an imported table is checked and corrected."""
 
 import asyncio
-from collections.abc import Container, Mapping, Sequence
+import re
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from starlette.responses import Response
@@ -18,6 +19,7 @@ from urlshortener.web.dashboard.imports.updates import MAX_UPDATES, Update, Upda
 from urlshortener.web.dashboard.render import render
 
 _SHOWN_ROWS = 100
+_SPACE = re.compile(r"\s")
 
 
 async def show_preview(
@@ -58,7 +60,7 @@ async def show_preview(
         conflicts=findings.errors.conflicts,
         existing=findings.existing,
         duplicates=findings.duplicates,
-        with_spaces=_find_spaces(table, {*findings.errors.messages, *findings.existing}),
+        with_spaces=_find_spaces(table, findings),
         replaced=replaced,
         replacements=findings.replacements,
         replacements_field=format_replacements(findings.replacements),
@@ -79,12 +81,12 @@ async def show_preview(
     )
 
 
-def _find_spaces(table: LinkTable, ignored: Container[int]) -> Sequence[int]:
-    """Return the positions in the first part whose URL contains a space. It is valid, but often a typo."""
+def _find_spaces(table: LinkTable, findings: Findings) -> Sequence[int]:
+    """Return the positions of the rows in the first part whose URL is valid, but contains a space."""
     place = table.columns.index("url")
-    return [
-        each for each, row in enumerate(table.rows[:PART_ROWS]) if " " in row[place].strip() and each not in ignored
-    ]
+    ignored = {*findings.existing, *(each for each, messages in findings.errors.messages.items() if "url" in messages)}
+    urls = enumerate(row[place].strip() for row in table.rows[:PART_ROWS])
+    return [position for position, url in urls if position not in ignored and _SPACE.search(url)]
 
 
 def _only_changes_targets(new_count: int, findings: Findings) -> bool:
