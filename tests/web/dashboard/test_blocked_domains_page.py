@@ -424,7 +424,8 @@ async def test_the_page_says_why_it_offers_the_target_after_expiry(browser: http
     await shorten(browser, "good.example", code="plain", expires_at=str(clock.at.date()))
     assert "after expiry" not in text_of(await browser.get(PAGE, params={"link": "old"}))
     clock.advance(days=1)
-    reason = "The link /old has expired. Its target after expiry is on evil.example."
+    reason = "The link /old has expired. Its target after expiry has the domain evil.example."
+    assert reason in text_of(await browser.post(PAGE, data={"domain": "/old"}, follow_redirects=True))
     assert reason in text_of(await browser.get(PAGE, params={"link": "old"}))
     assert "after expiry" not in text_of(await browser.get(PAGE, params={"link": "plain"}))
 

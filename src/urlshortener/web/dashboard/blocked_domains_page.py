@@ -74,6 +74,8 @@ class BlockedDomainsPage:
         try:
             if link := await self._find_link(request, principal, typed):
                 domain = self._current_domain(link)  # not blocked yet, because the admin has not seen it
+                if self._target_after_expiry(link):
+                    return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'link': link.code})}")
             else:
                 domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
                 await self._store.block(principal, domain)
@@ -108,7 +110,7 @@ class BlockedDomainsPage:
         return _domain_of_target(self._target_after_expiry(link) or link.target)
 
     def _target_after_expiry(self, link: Link) -> str | None:
-        """Return None if the link has not expired, or has no target after expiry."""
+        """Return the target after expiry if the link has expired, otherwise None."""
         return link.expired_url if link.expires_at is not None and link.expires_at <= self._now() else None
 
     async def _page(
