@@ -247,9 +247,9 @@ async def test_other_links_to_a_replaced_page_can_be_found(browser: httpx.AsyncC
     for code in ("cat", "dog"):
         await shorten(browser, f"https://example.com/old?utm_source={code}", code=code)
     saved = await browser.get((await save(browser, "cat", url="https://example.com/old-2")).headers["Location"])
-    assert "dog" in await found(browser, **httpx.URL(follow(saved, "Find other links to the old target")).params)
+    assert "dog" in await found(browser, **httpx.URL(follow(saved, "Search for the old target")).params)
     saved = await browser.get((await save(browser, "dog", url="https://example.com/new")).headers["Location"])
-    assert await found(browser, **httpx.URL(follow(saved, "Find other links to the old target")).params) == ["cat"]
+    assert await found(browser, **httpx.URL(follow(saved, "Search for the old target")).params) == ["cat"]
 
 
 async def test_a_link_with_a_mistyped_name_is_replaced_with_all_its_settings(
@@ -306,7 +306,9 @@ async def test_the_settings_say_that_a_new_source_applies_to_earlier_clicks(
     browser: httpx.AsyncClient, query: str, *, has_hint: bool
 ) -> None:
     await shorten(browser, f"https://example.com/{query}", code="cat")
-    assert ("count for the new source too" in text_of(await browser.get("/ui/links/cat?tab=settings"))) == has_hint
+    assert (
+        "also reported under the new source" in text_of(await browser.get("/ui/links/cat?tab=settings"))
+    ) == has_hint
 
 
 @pytest.mark.parametrize(("language", "code"), [("de", "gruesse-muenchen"), ("en", "grusse-munchen")])
