@@ -214,3 +214,13 @@ async def test_new_targets_are_previewed_at_once_if_the_codes_are_in_the_name_co
         await shorten(browser, "https://example.com/old", code=code)
     page = await check(browser, "url,Name\nexample.com/a,ant-one\nexample.com/b,bee-two")
     assert "2 rows have the codes of existing links, but different targets." in text_of(page)
+
+
+async def test_the_other_links_are_created_after_a_target_is_changed(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, OLD, code="ant")
+    advice = "After the change, you can create the other links."
+    assert advice not in text_of(await preview_targets(browser, await check(browser, f"url,code\n{NEW},ant")))
+    page = await preview_targets(browser, await check(browser, f"url,code\n{NEW},ant\nexample.com/b,bee"))
+    assert advice in text_of(page)
+    text = text_of(await change_targets(browser, page))
+    assert "Create 1 link 1 target was changed." in text and "already exists" not in text
