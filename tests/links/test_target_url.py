@@ -118,6 +118,7 @@ def test_a_text_that_does_not_look_like_a_url_gets_an_example(text: str) -> None
         ("https://exam ple.com/", "contains a space"),
         ("exam ple.com/page", "contains a space"),
         ("example.\u3000com", "contains a space"),
+        ("exam ple.com:8080/page", "contains a space"),
         ("https://my server/", "contains a space"),
         ("Mr. Smith", "must start with"),
         ("Spring sale 2.0", "must start with"),

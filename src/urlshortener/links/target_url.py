@@ -32,7 +32,7 @@ _CONTROL = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
 _ANOTHER_URL = re.compile(r"[\r\n][^\S\r\n]*+https?://", re.IGNORECASE)
 _HAS_SCHEME = re.compile(r"https?:", re.IGNORECASE)
 # Without a scheme, the host must end like a domain. Otherwise, ordinary sentences would match.
-_SPACE_IN_HOST = re.compile(r"(?:(?i:https?://)|(?=[^/?#:]*\.\s*[a-z]{2,}(?:[/?#]|$)))[^/?#:]*\s")
+_SPACE_IN_HOST = re.compile(r"(?:(?i:https?://)|(?=[^/?#:]*\.\s*[a-z]{2,}(?:[/?#:]|$)))[^/?#:]*\s")
 _SAFE_LOCATION = re.compile(
     rf"(?:https?://|(?!(?:https?|{'|'.join(sorted(UNSAFE_SCHEMES))}):)[a-z][a-z0-9+.-]*:)[\x21-\x7e]+"
 )
