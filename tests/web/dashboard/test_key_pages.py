@@ -163,7 +163,7 @@ async def test_a_replacement_is_connected_to_all_keys_before_it(
     await keys.revoke(ADMIN, first.id)
     page = await browser.get("/ui/keys")
     for name in ("first", "second"):
-        assert follow(page, f"Links of the earlier key “{name}”") == f"/ui?created_by=key+{name}"
+        assert follow(page, f"Links created with the earlier key “{name}”") == f"/ui?created_by=key+{name}"
 
 
 async def test_a_key_that_still_works_is_pointed_out_after_many_rotations(

@@ -95,8 +95,8 @@ class ActivityPage:
         examples = [(row, entry) for row in page.link_rows for entry in row.examples]
         links = await self._links.get_many(principal, {entry.code for _, entry in examples})
         history_codes = {entry.code for row, entry in examples if not row.action or _needs_history(entry, links)}
-        # The size of the page would let another site guess a name letter by letter.
-        suggests_similar = name and not page.rows and not may_be_forged(request)
+        # The response size could let another site guess a name letter by letter.
+        should_suggest = bool(name) and not page.rows and not may_be_forged(request)
         return await render(
             "activity.html",
             view=view,
@@ -106,7 +106,7 @@ class ActivityPage:
             row_undo=await read_result(self._links, principal, result),
             row_undo_path=UNDO_ROW,
             names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
-            similar_names=await self._credentials.similar_names(principal, name) if suggests_similar else (),
+            similar_names=await self._credentials.similar_names(principal, name) if should_suggest else (),
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
             page=page,

@@ -60,7 +60,7 @@ async def show_preview(
         conflicts=findings.errors.conflicts,
         existing=findings.existing,
         duplicates=findings.duplicates,
-        with_spaces=_find_spaces(table, findings),
+        with_spaces=_rows_with_spaces(table, findings),
         replaced=replaced,
         replacements=findings.replacements,
         replacements_field=format_replacements(findings.replacements),
@@ -81,8 +81,8 @@ async def show_preview(
     )
 
 
-def _find_spaces(table: LinkTable, findings: Findings) -> Sequence[int]:
-    """Return the positions of the rows in the first part whose URL is valid, but contains a space."""
+def _rows_with_spaces(table: LinkTable, findings: Findings) -> Sequence[int]:
+    """Return the positions of new rows in the first part whose URL is valid, but contains a space."""
     place = table.columns.index("url")
     ignored = {*findings.existing, *(each for each, messages in findings.errors.messages.items() if "url" in messages)}
     urls = enumerate(row[place].strip() for row in table.rows[:PART_ROWS])
