@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 
 import pytest
 
+from tests.analytics.redis_stores import address_of
 from tests.local_servers.redis import Redis, RedisSentinel
 from urlshortener.analytics.redis.connection import Command, RedisClient, RedisServer, Sentinels
 from urlshortener.errors import StoreUnavailable
@@ -27,10 +28,6 @@ async def connect() -> AsyncIterator[Connect]:
     yield make_client
     for client in clients:
         await client.close()
-
-
-def address_of(server: Redis) -> RedisServer:
-    return RedisServer(server.host, server.port, server.password)
 
 
 class FakeServer:

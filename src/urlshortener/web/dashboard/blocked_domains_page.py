@@ -73,12 +73,10 @@ class BlockedDomainsPage:
         typed = form.get("domain", "")
         try:
             if link := await self._find_link(request, principal, typed):
-                domain = self._current_domain(link)  # not blocked yet, because the admin has not seen it
-                if self._target_after_expiry(link):
-                    return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'link': link.code})}")
-            else:
-                domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
-                await self._store.block(principal, domain)
+                self._current_domain(link)  # validate here, so that an error keeps the typed text
+                return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'link': link.code})}")  # asks before blocking
+            domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
+            await self._store.block(principal, domain)
         except InvalidRequest as error:
             return await self._page(request, principal, typed=typed, error=error)
         return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")

@@ -96,9 +96,8 @@ class KeyPages:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
             predecessors = _predecessors(keys, await self._keys.list_revoked(principal))
-            consequence = _consequence_of_revoking(
-                key, _replacements(keys, predecessors, self._now()).get(key.id), zone
-            )
+            replacement = _replacements(keys, predecessors, self._now()).get(key.id)
+            consequence = _consequence_of_revoking(key, replacement, zone)
             fields = {"revoke": key_id, **return_fields(form)}
             credentials = await self._credentials.find(principal, key.principal_name)
             return await ask_to_confirm(
@@ -166,7 +165,7 @@ class KeyPages:
 
 
 def _predecessors(keys: Sequence[ApiKey], revoked_keys: Sequence[ApiKey]) -> Mapping[UUID, Sequence[ApiKey]]:
-    """For the id of each key, return the key that it has replaced, then the one before that, and so on."""
+    """Map the id of each key to the keys that it has replaced, directly or indirectly, newest first."""
     by_id = {key.id: key for key in (*keys, *revoked_keys)}
 
     def follow(key: ApiKey) -> Iterator[ApiKey]:

@@ -60,7 +60,7 @@ async def describe_errors(
     existing = {position for position, error in zip(taken, checked, strict=True) if isinstance(error, LinkExists)}
     conflicts = {position: saved[codes[position]] for position in taken if position not in existing}
     messages = {each: _messages(errors[each], cells, conflicts.get(each)) for each, cells in rows.items()}
-    excluded = _rows_without_suggestion(table, errors)
+    excluded = await asyncio.to_thread(_rows_without_suggestion, table, errors) if codes else ()
     wanted = [(each, code) for each, code in codes.items() if "code" in messages[each] and each not in excluded]
     candidates = await _find_candidates(links, principal, dict(wanted[:_MAX_SUGGESTIONS]), existing)
     suggested = await asyncio.to_thread(_choose_codes, candidates, table) if candidates else {}

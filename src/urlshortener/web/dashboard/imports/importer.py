@@ -65,7 +65,7 @@ class Importer:
     async def check(self, table: LinkTable) -> Errors:
         """Return the errors of the rows, without creating a link."""
         rows, errors = await self._read_rows(table)
-        copies = await asyncio.to_thread(_find_copies, table.first_part(), rows)
+        copies = await asyncio.to_thread(_find_copies, table, rows)
         new = {position: row for position, row in rows.items() if position not in copies}
         found = await self.links.check_many(self.principal, list(new.values()), self.own_hosts)
         errors |= {position: error for position, error in zip(new, found, strict=True) if error is not None}
@@ -166,8 +166,9 @@ def _find_copies(table: LinkTable, rows: Mapping[int, NewLink]) -> Mapping[int, 
 
     A copy must not cause an error in the first row. Otherwise, skipping the errors would create no link for this code.
     """
-    positions = {number: position for position, number in enumerate(table.numbers)}
-    return {copy: positions[first] for copy, first in table.repeated_rows.items() if copy in rows and rows[copy].code}
+    part = table.first_part()
+    positions = {number: position for position, number in enumerate(part.numbers)}
+    return {copy: positions[first] for copy, first in part.repeated_rows.items() if copy in rows and rows[copy].code}
 
 
 def errors_to_correct(errors: Errors) -> Errors:
