@@ -40,14 +40,10 @@ def test_an_admin_blocks_a_domain_and_disables_its_links(chromium: Browser, syst
         expect(page.get_by_text("phishing.example is blocked.")).to_be_visible()
         found = Axe().run(page)
         assert found.violations_count == 0, found.generate_report()
-        wait_until(lambda: is_rejected(system), "shortener-service knows the domain", 3 * RELOAD_SECONDS, 0.5)
 
-        page.get_by_role("button", name="Disable the existing links").click()
-        expect(page.get_by_text("This changes all links that match")).to_be_visible()
-        found = Axe().run(page)
-        assert found.violations_count == 0, found.generate_report()
-        page.get_by_role("button", name="Disable").click()
-        expect(page.get_by_text("Disabled").first).to_be_visible()
+        page.get_by_role("button", name="Disable 1 link").click()
+        expect(page.get_by_text(f"Disabled /{code}.")).to_be_visible()
+    wait_until(lambda: is_rejected(system), "shortener-service knows the domain", 3 * RELOAD_SECONDS, 0.5)
     wait_until(lambda: httpx.head(f"{system.shortener}/{code}").status_code == 410, "the link is disabled", 10)
     assert "Link blocked" in httpx.get(f"{system.shortener}/{code}", headers={"Accept": "text/html"}).text
 

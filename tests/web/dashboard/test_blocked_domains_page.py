@@ -9,15 +9,24 @@ import pytest
 from tests.web.conftest import Clock, Links
 from tests.web.dashboard.blocked_domains import LATER, PAGE, SOONER, URLS, submit
 from tests.web.dashboard.pages import change, follow, found, hidden_fields, shorten, sign_in, text_of
-from tests.web.dashboard.undo import EVIL, GOOD
+from tests.web.dashboard.undo import EVIL, GOOD, confirm, preview
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
+from urlshortener.links import service
 from urlshortener.principal import Role, admin_of
+from urlshortener.web.dashboard import blocked_domains_page
 
 
 def listed(page: httpx.Response) -> list[str]:
     return re.findall('name="unblock" value="([^"]+)"', page.text)
+
+
+async def disable(browser: httpx.AsyncClient, page: httpx.Response, label: str) -> httpx.Response:
+    """Press the button that disables the links to a domain."""
+    assert f'value="disable">{label}</button>' in page.text
+    [path] = re.findall('action="(/ui/change[^"]+)"', page.text)
+    return await browser.post(path, data={**hidden_fields(page), "action": "disable"}, follow_redirects=True)
 
 
 async def test_new_links_are_rejected_until_the_domain_is_unblocked(
@@ -49,16 +58,55 @@ async def test_the_list_leads_to_blocking_a_domain_and_then_to_disabling_its_lin
     assert follow(page, "Show 2 links") == "/ui?domain=evil.example"
     assert await found(browser, state="disabled") == []
 
-    [path] = re.findall('action="(/ui/change[^"]+)"', page.text)
-    confirmation = await change(browser, path, action="disable", **hidden_fields(page))
-    await change(browser, path, **hidden_fields(confirmation))
+    assert "Disabled /bad, /worse." in text_of(await disable(browser, page, "Disable 2 links"))
     assert {*await found(browser, state="disabled")} == {"bad", "worse"}
     result = text_of(await browser.get(page.url))
-    assert "All links that lead there are disabled." in result and "Disable the existing" not in result
+    assert "All links that lead there are disabled." in result and "Disable 2 links" not in result
     assert follow(await browser.get("/ui?domain=evil.example"), "This domain is blocked")
 
     unblocked = await submit(browser, unblock="evil.example")
     assert follow(unblocked, "Show the disabled links") == "/ui?domain=evil.example&state=disabled"
+
+
+async def test_many_links_are_disabled_in_steps_which_can_be_undone_after_unblocking(
+    browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
+    for code in ("old", "one", "two"):
+        await shorten(browser, EVIL, code=code)
+    await change(browser, action="disable", code="old")
+    clock.advance(hours=1)
+    page = await submit(browser, domain="evil.example")
+    assert "1 of them is already disabled. To enable the links again later, unblock" in text_of(page)
+    progress = await disable(browser, page, "Disable 3 links")
+    assert "2 of 3 done" in text_of(progress)
+    await change(browser, "/ui/change?domain=evil.example", **hidden_fields(progress))
+    assert await found(browser, state="active") == []
+
+    await submit(browser, unblock="evil.example")
+    await confirm(browser, await preview(browser, clock.at, "admin"))
+    assert {*await found(browser, state="active")} == {"one", "two"}
+
+
+async def test_disabling_needs_a_confirmation_if_more_links_match_than_the_button_says(
+    browser: httpx.AsyncClient,
+) -> None:
+    await shorten(browser, EVIL)
+    page = await submit(browser, domain="evil.example")
+    await submit(browser, unblock="evil.example")
+    await shorten(browser, EVIL)
+    assert "Disable 2 links?" in text_of(await disable(browser, page, "Disable 1 link"))
+    assert await found(browser, state="disabled") == []
+
+
+async def test_disabling_needs_a_confirmation_if_the_page_has_not_counted_all_links(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(blocked_domains_page, "_MAX_COUNTED_LINKS", 2)
+    for _ in range(3):
+        await shorten(browser, EVIL)
+    page = await submit(browser, domain="evil.example")
+    assert "Disable 3 links?" in text_of(await disable(browser, page, "Disable the existing links…"))
 
 
 async def test_a_single_space_is_not_mentioned(browser: httpx.AsyncClient) -> None:
