@@ -6,7 +6,7 @@ import hashlib
 import secrets
 import string
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -130,6 +130,10 @@ class ApiKeys:
         principal.require(Role.ADMIN)
         return [key for key in await self.list_all() if key.space == principal.space]
 
+    async def list_created_by(self, principal: Principal, creator: str) -> Sequence[ApiKey]:
+        """Return the valid keys that a person or key has created, the newest first. Raises Forbidden."""
+        return [key for key in await self.list(principal) if key.created_by == creator and key.is_valid(self._now())]
+
     async def list_all(self) -> Sequence[ApiKey]:
         """Return the keys of all spaces that are not revoked, the newest first. Only for operators."""
         statement = select(*columns_of(ApiKey, api_keys)).where(api_keys.c.revoked_at.is_(None))
@@ -185,6 +189,13 @@ class ApiKeys:
             return True
 
         return await self._database.write(work)
+
+    async def revoke_created_by(self, principal: Principal, creator: str, ids: Container[UUID]) -> int:
+        """Revoke the keys of `list_created_by` that have one of these ids. Return their number. Raises Forbidden."""
+        chosen = [key for key in await self.list_created_by(principal, creator) if key.id in ids]
+        for key in chosen:
+            await self.revoke(principal, key.id)
+        return len(chosen)
 
     async def find(self, secret: str, *, is_read: bool = False) -> Principal | None:
         """Return the holder of a key, or None if the key does not exist, has expired or was revoked.

@@ -157,8 +157,9 @@ async def test_the_accounts_that_remain_are_listed_before_and_after_a_removal(
     assert "check them too" not in text_of(await browser.post("/ui/people", data=removal))
     key, _ = await api_keys.create(Principal(ANA, Role.ADMIN), "spare", Role.ADMIN)
     await people.invite(Principal(key.principal_name, Role.ADMIN), "ben@example.org")
-    for path, form, count in (("/ui/people", removal, 2), ("/ui/keys", {"revoke": str(key.id)}, 1)):
-        for fields in (form, {**form, "confirmed": "yes"}):
+    # The confirmation of the removal has a checkbox for the key instead.
+    for path, form, counts in (("/ui/people", removal, (1, 2)), ("/ui/keys", {"revoke": str(key.id)}, (1, 1))):
+        for fields, count in zip((form, {**form, "confirmed": "yes"}), counts, strict=True):
             page = await browser.post(path, data=fields, follow_redirects=True)
             [listed] = re.findall("check them too:(.*?)</p>", page.text, re.DOTALL)
             assert "ben@example.org" in listed and listed.count("<a ") == count

@@ -98,7 +98,7 @@ def dashboard_routes(
     imported = ImportResultPage(links, analytics, public_url)
     credentials = CredentialFinder(people, api_keys, account_history, now)
     keys = KeyPages(api_keys, credentials, public_url, now)
-    people_pages = PeoplePages(people, credentials, public_url, admits_groups=proxy_auth.admits_groups)
+    people_pages = PeoplePages(people, api_keys, credentials, public_url, admits_groups=proxy_auth.admits_groups)
     sign_in = SignIn(sessions, people, proxy_auth, auth, public_url, brands=brands)
     live = LivePage(links, analytics, explainer, systems, now)
     account = AccountPage(people, sessions, sign_in, public_url)

@@ -1,6 +1,6 @@
 """The page on which admins invite people, change their roles and remove them."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 from urllib.parse import urlencode
 from uuid import UUID
@@ -8,14 +8,15 @@ from uuid import UUID
 from starlette.requests import Request
 from starlette.responses import Response
 
+from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.accounts.people import People, Person, normalise_email
-from urlshortener.errors import InvalidBody, InvalidRequest
+from urlshortener.errors import InvalidBody, InvalidRequest, NotFound
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
 from urlshortener.web.dashboard import HOME, PEOPLE
 from urlshortener.web.dashboard.accounts.sign_in import INVITATION
-from urlshortener.web.dashboard.forms import parse_id, read_form
+from urlshortener.web.dashboard.forms import COUNT, parse_id, read_fields
 from urlshortener.web.dashboard.labels import PERSON_ROLE_DESCRIPTIONS, ROLE_NAMES
 from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.render import (
@@ -29,6 +30,8 @@ from urlshortener.web.dashboard.render import (
 )
 from urlshortener.web.public_url import PublicUrl
 
+_MAX_OFFERED_KEYS = 20  # in the confirmation of a removal
+
 
 class _Invitation(NamedTuple):
     link: str
@@ -41,9 +44,16 @@ class PeoplePages:
     """Lists the people. The link of a new invitation is shown only once."""
 
     def __init__(
-        self, people: People, credentials: CredentialFinder, public_url: PublicUrl, *, admits_groups: bool
+        self,
+        people: People,
+        keys: ApiKeys,
+        credentials: CredentialFinder,
+        public_url: PublicUrl,
+        *,
+        admits_groups: bool,
     ) -> None:
         self._people = people
+        self._keys = keys
         self._credentials = credentials
         self._admits_groups = admits_groups
         self._public_url = public_url
@@ -57,10 +67,12 @@ class PeoplePages:
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Invite or remove a person, or change their role. With the field `own`, open the invitation at once."""
-        form = await read_form(request)
+        fields = await read_fields(request)
+        form = dict(fields)
         role = Role(form["role"]) if form.get("role") in PERSON_ROLE_DESCRIPTIONS else None
         if "remove" in form:
-            return await self._remove(principal, form)
+            key_ids = {parse_id(text) for name, text in fields if name == "revoke"}
+            return await self._remove(request, principal, form, key_ids)
         if "change" in form and role:
             return await self._change_role(principal, parse_id(form["change"]), role, is_confirmed="confirmed" in form)
         try:
@@ -82,29 +94,38 @@ class PeoplePages:
         invitation = _Invitation(link, normalise_email(email), role_note, is_repeated=bool(known))
         return await self._page(request, principal, {"role": role} if role is Role.VIEWER else {}, invitation)
 
-    async def _remove(self, principal: Principal, form: Mapping[str, str]) -> Response:
-        """Remove a person after a confirmation. Then return to the page that sent the form."""
-        person_id = parse_id(form["remove"])
-        person = await self._find(principal, person_id)
-        back_url = return_url(person.email, form) if person else ""
-        if person and "confirmed" not in form:
-            question = Message("Remove %(name)s?", name=person.email)
-            is_me = person.email == principal.name
-            consequence = (
-                Message("You will lose your own access.")
-                if is_me
-                else Message(
-                    "This person will be signed out and lose access, even if they have an invitation. Their links will "
-                    "keep working, and you can still see and undo their changes."
-                )
-            )
-            fields = {"remove": person_id, **return_fields(form)}
-            credentials = None if is_me else await self._credentials.find(principal, person.email)
-            return await ask_to_confirm(
-                PEOPLE, fields, question, consequence, Message("Remove"), cancel_url=back_url, credentials=credentials
-            )
-        await self._people.remove(principal, person_id)
-        return redirect(back_url or (f"{PEOPLE}?{urlencode({'removed': person.email})}" if person else PEOPLE))
+    async def _remove(
+        self, request: Request, principal: Principal, form: Mapping[str, str], key_ids: Collection[UUID]
+    ) -> Response:
+        """Remove a person after a confirmation, and revoke the chosen keys. Return to the page that sent the form."""
+        person = await self._find(principal, parse_id(form["remove"]))
+        if person is None and key_ids:
+            raise NotFound(Message("This person has already been removed. Check their keys on the page “API keys”."))
+        if person is None:
+            return redirect(PEOPLE)
+        if "confirmed" not in form:
+            return await self._ask_to_remove(request, principal, person, form)
+        # The keys come first, so that the form can be sent again after an error.
+        count = await self._keys.revoke_created_by(principal, person.email, key_ids)
+        await self._people.remove(principal, person.id)
+        result = {"removed": person.email, **({"revoked": count} if count else {})}
+        return redirect(return_url(person.email, form) or f"{PEOPLE}?{urlencode(result)}")
+
+    async def _ask_to_remove(
+        self, request: Request, principal: Principal, person: Person, form: Mapping[str, str]
+    ) -> Response:
+        is_me = person.email == principal.name
+        keys = await self._keys.list_created_by(principal, person.email)
+        return await render(
+            "remove_person.html",
+            person=person,
+            is_me=is_me,
+            keys=keys[:_MAX_OFFERED_KEYS],
+            credentials=None if is_me else await self._credentials.find(principal, person.email),
+            fields=return_fields(form),
+            cancel_url=return_url(person.email, form) or PEOPLE,
+            zone=reader_zone(request),
+        )
 
     async def _change_role(self, principal: Principal, person_id: UUID, role: Role, *, is_confirmed: bool) -> Response:
         person = await self._find(principal, person_id)
@@ -134,7 +155,7 @@ class PeoplePages:
         saved: str = "",  # the id of a person whose role has been changed
         removed: str = "",  # the e-mail address of a person who has just been removed
     ) -> Response:
-        people = await self._people.list(principal)
+        people, revoked = await self._people.list(principal), request.query_params.get("revoked", "")
         return await render(
             "people.html",
             form={"email": "", "role": Role.EDITOR, **form},
@@ -142,6 +163,7 @@ class PeoplePages:
             invitation=invitation,
             saved=saved,
             removed=removed,
+            revoked_count=int(revoked) if COUNT.fullmatch(revoked) else 0,
             credentials=removed and await self._credentials.find(principal, removed),
             has_old_password=invitation and any(each.has_password for each in people if each.email == invitation.email),
             people=people,
