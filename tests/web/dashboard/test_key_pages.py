@@ -52,6 +52,12 @@ async def test_an_invalid_key_shows_the_form_again(browser: httpx.AsyncClient) -
     assert (await browser.post("/ui/keys", data={"revoke": "x"})).status_code == 422
 
 
+async def test_a_long_name_is_rejected_instead_of_being_cut_off(browser: httpx.AsyncClient) -> None:
+    page = await browser.post("/ui/keys", data={"name": "a" * 65})
+    assert "The name must have 1 to 64 characters." in text_of(page)
+    assert f'value="{"a" * 65}"' in page.text and "maxlength" not in page.text
+
+
 async def test_the_command_beside_a_new_key_creates_a_link(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient
 ) -> None:

@@ -33,6 +33,7 @@ _MAX_URL_LENGTH = 80  # in an error message
 _LABELS = {
     "url": Message("The URL"),
     "code": Message("The code"),
+    "name": Message("The name"),
     "title": Message("The title"),
     "note": Message("The note"),
     "tags": Message("The tags"),
