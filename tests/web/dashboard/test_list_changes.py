@@ -280,6 +280,12 @@ async def test_a_deleted_link_can_be_found_and_restored_later(browser: httpx.Asy
     assert re.findall('"Restore (cat1|dog)"', (await browser.get("/ui?state=deleted")).text) == ["cat1"]
 
 
+async def test_the_list_of_deleted_links_says_how_long_they_can_be_restored(browser: httpx.AsyncClient) -> None:
+    await change(browser, action="delete", code="dog")
+    assert "can be restored at any time" in text_of(await browser.get("/ui?state=deleted"))
+    assert "can be restored at any time" not in text_of(await browser.get("/ui"))
+
+
 async def test_only_deleted_links_can_be_erased(browser: httpx.AsyncClient) -> None:
     await change(browser, action="delete", code=["cat1", "dog"])
     erased = await change(browser, "/ui/change?state=deleted", action="erase", code=["dog", "cat2", "unknown", "\0"])
