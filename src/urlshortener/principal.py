@@ -10,6 +10,9 @@ from urlshortener.messages import Message
 FIRST_SPACE = ""
 """The space of ADMIN_TOKEN. It always exists, and is the only one that the pages show."""
 
+KEY_NAME_PREFIX = "key "  # distinguishes keys from people in the history of links
+USER_NAME_PREFIX = "user "  # for people whom a proxy signs in without an e-mail address
+
 
 class Role(StrEnum):
     """What somebody may do."""
@@ -76,6 +79,11 @@ class Principal:
 
 ADMIN = Principal("admin", Role.ADMIN)
 """The holder of the first API key (the setting ADMIN_TOKEN)."""
+
+
+def is_principal_name(name: str) -> bool:
+    """Return whether a principal could have this name. The name of an API key needs its prefix."""
+    return name == ADMIN.name or "@" in name or name.startswith((KEY_NAME_PREFIX, USER_NAME_PREFIX))
 
 
 def admin_of(space: str) -> Principal:

@@ -251,6 +251,16 @@ async def test_all_links_that_a_key_has_created_are_disabled_together(
     assert [(await shortener.get(f"/{code}")).status_code for code in ("bad", "good")] == [410, 307]
 
 
+async def test_the_name_of_a_key_without_its_prefix_is_rejected_with_advice(shortener: httpx.AsyncClient) -> None:
+    for response in (
+        await shortener.get("/api/v1/urls", params={"created_by": "shop"}),
+        await shortener.post(CHANGES, json={"filter": {"created_by": "shop"}, "change": {"delete": True}}),
+    ):
+        assert problem(response) == (422, "INVALID_PARAMETER", "created_by") and "'key NAME'" in response.text
+    for name in ("admin", "ana@example.org", "key shop", "user ana"):
+        assert (await shortener.get("/api/v1/urls", params={"created_by": name})).status_code == 200
+
+
 async def test_a_creator_with_nul_is_rejected(shortener: httpx.AsyncClient) -> None:
     body = {"filter": {"created_by": "\0"}, "change": {"enabled": False}}
     assert problem(await shortener.post(CHANGES, json=body)) == (422, "INVALID_PARAMETER", "created_by")

@@ -23,10 +23,9 @@ from urlshortener.database.base import Database, RowRefused, columns_of
 from urlshortener.database.schema import api_keys
 from urlshortener.errors import InvalidBody, StoreUnavailable
 from urlshortener.messages import Message
-from urlshortener.principal import FIRST_SPACE, Principal, Role
+from urlshortener.principal import FIRST_SPACE, KEY_NAME_PREFIX, Principal, Role
 
 MAX_NAME_LENGTH = 64
-KEY_NAME_PREFIX = "key "  # distinguishes keys from people in the history of links
 _PREFIX = "us_"
 _LENGTH = 40
 _ENDING_LENGTH = 4

@@ -27,7 +27,7 @@ from urlshortener.links.selection import (
 from urlshortener.links.tags import normalise_tag, normalise_tags
 from urlshortener.links.target_url import normalise_domain, normalise_url
 from urlshortener.messages import Message
-from urlshortener.principal import Principal
+from urlshortener.principal import Principal, is_principal_name
 
 MAX_TITLE_LENGTH = 512
 MAX_NOTE_LENGTH = 4096
@@ -106,8 +106,8 @@ class LinkValidator:
             raise InvalidParameter(Message("q must have at least %(min)s characters.", min=MIN_SEARCH_LENGTH), "q")
         if "\0" in text:
             raise InvalidParameter(Message("q must not contain NUL."), "q")
-        if "\0" in (selection.created_by or ""):
-            raise InvalidParameter(Message("created_by must not contain NUL."), "created_by")
+        if selection.created_by is not None:
+            _check_creator(selection.created_by)
         return dataclasses.replace(
             selection,
             text=text,
@@ -203,6 +203,18 @@ def check_order(starts_at: datetime | None, expires_at: datetime | None) -> None
     """Raise InvalidParameter unless a link starts before it ends."""
     if starts_at is not None and expires_at is not None and starts_at >= expires_at:
         raise InvalidParameter(Message("starts_at must be before expires_at."), "starts_at")
+
+
+def _check_creator(name: str) -> None:
+    """Reject a name that cannot match. Adding a prefix instead could select the links of somebody else."""
+    if "\0" in name:
+        raise InvalidParameter(Message("created_by must not contain NUL."), "created_by")
+    if not is_principal_name(name):
+        message = Message(
+            "created_by must be an e-mail address, 'admin', 'key NAME' for an API key, or 'user NAME' for a user of "
+            "a sign-in proxy. For example, use 'key newsletter' for the key 'newsletter'."
+        )
+        raise InvalidParameter(message, "created_by")
 
 
 def _in_utc(at: datetime | None) -> datetime | None:

@@ -11,7 +11,14 @@ from urlshortener.links.link import UNCHANGED
 from urlshortener.links.selection import MIN_SEARCH_LENGTH, LinkFilter
 from urlshortener.web.api.problem_schema import OMITTED
 from urlshortener.web.api.request_body import RequestBody
-from urlshortener.web.api.schemas import MAX_BULK_BYTES, STATE_DESCRIPTION, LinkQuery, TextItems, Time
+from urlshortener.web.api.schemas import (
+    CREATOR_DESCRIPTION,
+    MAX_BULK_BYTES,
+    STATE_DESCRIPTION,
+    LinkQuery,
+    TextItems,
+    Time,
+)
 
 
 class LinkSelection(RequestBody):
@@ -23,9 +30,7 @@ class LinkSelection(RequestBody):
     domain: Annotated[
         str, Field(description="Only links to this domain or its subdomains.", examples=["example.com"])
     ] = OMITTED
-    created_by: Annotated[
-        str, Field(description="Only links that this person or API key has created.", examples=["key newsletter"])
-    ] = OMITTED
+    created_by: Annotated[str, Field(description=CREATOR_DESCRIPTION, examples=["key newsletter"])] = OMITTED
     state: Annotated[
         Literal["active", "scheduled", "expired", "disabled", "unclicked"], Field(description=STATE_DESCRIPTION)
     ] = OMITTED

@@ -225,6 +225,7 @@ class ShortLink:
         )
 
 
+CREATOR_DESCRIPTION = "Only links that this person (`ana@example.org`) or API key (`key newsletter`) has created."
 STATE_DESCRIPTION = "Only links in this state. unclicked: links without clicks by people, usually a minute behind."
 
 
@@ -247,10 +248,7 @@ class LinkQuery:
     tag: Annotated[str | None, Query(description="Only links with this tag.")] = None
     url: Annotated[str | None, Query(description="Only links to exactly this URL.")] = None
     domain: Annotated[str | None, Query(description="Only links to this domain or its subdomains.")] = None
-    created_by: Annotated[
-        str | None,
-        Query(description="Only links that this person (`ana@example.org`) or API key (`key newsletter`) has created."),
-    ] = None
+    created_by: Annotated[str | None, Query(description=CREATOR_DESCRIPTION)] = None
     state: Annotated[
         Literal["active", "scheduled", "expired", "disabled", "unclicked", "deleted"] | None,
         Query(description=STATE_DESCRIPTION),

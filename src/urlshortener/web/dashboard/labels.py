@@ -5,7 +5,6 @@ import unicodedata
 from collections.abc import Collection, Mapping, Sequence
 from urllib.parse import unquote
 
-from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
 from urlshortener.analytics.locations import UNKNOWN
 from urlshortener.analytics.sources import DIRECT, QR_CODE
 from urlshortener.analytics.user_agents import OTHER
@@ -13,7 +12,7 @@ from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
 from urlshortener.links.link import IF_NONE, MERGE, NEVER
 from urlshortener.links.url_parameters import raw_utm_parameters, replace_parameters
 from urlshortener.messages import Message
-from urlshortener.principal import PERSON_ROLES, Role
+from urlshortener.principal import KEY_NAME_PREFIX, PERSON_ROLES, Role
 from urlshortener.web.translation import country_name, translate
 
 _ENCODED_CHARACTER = re.compile("%[C-F][0-9A-F](?:%[89AB][0-9A-F]){1,3}", re.IGNORECASE)  # in UTF-8

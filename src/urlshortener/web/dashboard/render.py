@@ -18,7 +18,6 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Route
 
-from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
 from urlshortener.accounts.credentials import Credentials
 from urlshortener.analytics.link_groups import MAX_LINKS
 from urlshortener.analytics.service import MAX_RANKED_LINKS
@@ -29,7 +28,7 @@ from urlshortener.links.history import has_original_target
 from urlshortener.links.own_hosts import is_loopback
 from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.messages import Message, plural
-from urlshortener.principal import Principal
+from urlshortener.principal import KEY_NAME_PREFIX, Principal
 from urlshortener.web.compression import accepts_gzip, compress_page, is_chosen_by_reader
 from urlshortener.web.dashboard import ACTIVITY, TAGS, UNDO, chart
 from urlshortener.web.dashboard.clicks.comparison import MAX_GRAPH_LINES, MAX_LINKS_WITH_PREVIOUS

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from starlette.requests import Request
 
 from urlshortener.accounts.people import People
-from urlshortener.principal import PERSON_ROLES, Principal, Role
+from urlshortener.principal import PERSON_ROLES, USER_NAME_PREFIX, Principal, Role
 from urlshortener.web.trusted_proxies import TrustedProxies
 
 
@@ -53,7 +53,7 @@ class ProxyAuth:
         groups = re.split(r"\s*[,|]\s*", _only_value(request, self._groups_header))
         roles = {self._group_roles[group] for group in groups if group in self._group_roles}
         if "@" not in name:  # add a prefix, so that the name differs from those of API keys
-            name = f"user {name}"
+            name = USER_NAME_PREFIX + name
         return next((Principal(name, role) for role in reversed(PERSON_ROLES) if role in roles), None)
 
 

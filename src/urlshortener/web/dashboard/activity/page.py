@@ -13,7 +13,6 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from urlshortener.accounts.api_keys import KEY_NAME_PREFIX
 from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.accounts.history import AccountHistory
 from urlshortener.errors import LinkChanged
@@ -23,7 +22,7 @@ from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import SEARCHED_CHANGES, find_earlier_urls, plan_reversal
 from urlshortener.links.service import LinkService
-from urlshortener.principal import Principal
+from urlshortener.principal import KEY_NAME_PREFIX, Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity.cursor import format_change_cursor, parse_change_cursor
 from urlshortener.web.dashboard.activity.download import download_activity
