@@ -73,6 +73,7 @@ _TYPES = {
     "tags.js": "text/javascript",
     "style.css": "text/css",
     "import.css": "text/css",
+    "live.css": "text/css",
     "icon.svg": "image/svg+xml",
     "values.svg": "image/svg+xml",
 }
