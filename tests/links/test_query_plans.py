@@ -16,14 +16,15 @@ from sqlalchemy.ext.asyncio import AsyncConnection
 from tests.links.recording_database import RecordingDatabase, Work
 from tests.links.stores import NOW, draft, later, migrated_copy, migrated_database, migrated_file, opened, servers
 from tests.local_servers.postgresql import Postgresql
+from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.database.base import Database
 from urlshortener.database.postgresql import PostgresqlDatabase
 from urlshortener.database.schema import idempotency_keys, link_clicks, links
 from urlshortener.database.sqlite import SqliteDatabase
 from urlshortener.links.link import Change
-from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LAST_CLICK, UNCLICKED, LinkFilter, PageCursor
+from urlshortener.links.selection import CHANGED, CLICKS, CREATED, LAST_CLICK, SORTS, UNCLICKED, LinkFilter, PageCursor
 from urlshortener.links.sql_repository import SqlLinkRepository
-from urlshortener.principal import FIRST_SPACE
+from urlshortener.principal import ADMIN, FIRST_SPACE, Role
 
 pytestmark = pytest.mark.slow
 
@@ -236,6 +237,28 @@ async def test_the_links_of_a_tag_are_read_in_the_order_of_their_last_change(dat
         plan, after = await database.plan(), page.next
         assert page.links[0].code == first
         assert "link_tags_by_change" in plan and not re.search("Sort|TEMP B-TREE|Seq Scan|SCAN", plan), plan
+
+
+async def test_the_links_of_a_key_and_its_earlier_keys_are_merged_without_sorting(database: RecordingDatabase) -> None:
+    """Both keys were used at the same time, and all their links are old."""
+    keys = ApiKeys(database, lambda: NOW)
+    old, _ = await keys.create(ADMIN, "old", Role.EDITOR)
+    await keys.create(ADMIN, "new", Role.EDITOR, replaces=old.id)
+    creator = sa.case((links.c.code.like("%3"), "key new"), else_="key old")
+    set_creators = sa.update(links).where(links.c.id < UUID(int=3_000)).values(created_by=creator)
+    await database.long_transaction(lambda connection: connection.execute(set_creators))
+    await database.long_transaction(_analysing_postgresql)
+    store, after = SqlLinkRepository(database), None
+    selection = replace(_FIRST_SPACE, created_by="key new", with_earlier_keys=True)
+    for first in (2999, 2989):
+        page = await store.page(9, after, selection)
+        plan, after = await database.plan(-1), page.next
+        assert [link.code for link in page.links] == [f"code{first - step}" for step in range(9)]
+        assert "links_creator" in plan and not re.search("Sort|TEMP B-TREE|Seq Scan|SCAN", plan), plan
+    for text, sort in product(("", "example"), SORTS):
+        page = await store.page(9, None, replace(selection, text=text), sort)
+        assert [link.code for link in page.links] == [f"code{2999 - step}" for step in range(9)]
+    assert [await store.count(selection, limit) for limit in (None, 1_000, 5_000)] == [2_700, 1_000, 2_700]
 
 
 async def test_the_targets_of_an_import_are_looked_up_in_their_index(database: RecordingDatabase) -> None:

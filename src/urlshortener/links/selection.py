@@ -34,6 +34,7 @@ class LinkFilter:
     created_before: datetime | None = None
     domain: str | None = None  # of the target or of `expired_url`; subdomains are included
     created_by: str | None = None  # the name of a principal
+    with_earlier_keys: bool = False  # if `created_by` is an API key, also select the links of the keys it has replaced
     space: str | None = None  # None: all spaces. LinkService always sets the principal's space
     codes: tuple[str, ...] | None = None  # only links with one of these codes
     by_words: bool = False  # the words of the text may be in any order and field; see `search_words`

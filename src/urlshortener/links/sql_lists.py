@@ -9,6 +9,8 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
+from heapq import nlargest
+from operator import attrgetter
 from typing import Any, NamedTuple
 
 from sqlalchemy import Executable, Select, literal, select
@@ -34,7 +36,7 @@ from urlshortener.links.selection import (
 )
 from urlshortener.links.sql_orders import IndexRange, ListQuery, index_ranges, sorting_statement, tagged_codes_statement
 from urlshortener.links.sql_rows import LINK_COLUMNS
-from urlshortener.links.sql_selection import Conditions, FilterConditions, count_statement
+from urlshortener.links.sql_selection import Conditions, FilterConditions, count_statement, earlier_keys_statement
 
 _NEWEST = 2_000  # how many of the newest matches an index returns before all matches are searched
 _SPARE_MATCHES = 175  # extra matches to request in the first lookup if the text is common
@@ -66,14 +68,24 @@ class SqlLinkLists:
 
     async def page(self, limit: int, after: PageCursor | None, selection: LinkFilter, sort: str) -> LinkPage:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
-        conditions = replace(self._conditions(selection), until=until)
+        conditions = replace(await self.conditions(selection), until=until)
         query = ListQuery(LINK_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
-        rows, total, min_total = await self._list(query)
+        read = self._list_by_creator if conditions.earlier_keys and sort == CREATED else self._list
+        rows, total, min_total = await read(query)
         found = [Link(*row[: len(LINK_COLUMNS)]) for row in rows[:limit]]
         if len(rows) <= limit:
             return LinkPage(found, None, None if after else len(found))
         unique = found[-1].id if sort in (CREATED, CHANGED) else found[-1].code
         return LinkPage(found, PageCursor(rows[limit - 1][len(LINK_COLUMNS)], unique), total, min_total)
+
+    async def _list_by_creator(self, query: ListQuery) -> _Found:
+        """Merge the newest links of several creators. The index of creators has this order only for one at a time."""
+        rows: Rows = []
+        for part in query.filter.by_creator():
+            conditions = part.created_since(rows[-1].created_at) if len(rows) == query.limit else part
+            found = await self._list(replace(query, filter=conditions))
+            rows = nlargest(query.limit, [*rows, *found.rows], key=attrgetter("created_at", "id"))
+        return _Found(rows)
 
     async def _list(self, query: ListQuery) -> _Found:
         if query.can_use_tag_index_order and query.filter.needs_only_link_tags:
@@ -156,7 +168,7 @@ class SqlLinkLists:
         return rows
 
     async def find_codes(self, selection: LinkFilter, limit: int, sort: str | None = None) -> Sequence[str]:
-        conditions = self._conditions(selection)
+        conditions = await self.conditions(selection)
         if conditions.needs_only_link_tags and sort in (None, CLICKS):
             return [row[0] for row in await self._read(tagged_codes_statement(conditions).limit(limit))]
         if selection.codes is not None and sort is None:  # the index of codes is fastest
@@ -166,9 +178,11 @@ class SqlLinkLists:
         return [row[0] for row in (await self._list(query)).rows]
 
     async def count(self, selection: LinkFilter, limit: int | None) -> int:
-        conditions = self._conditions(selection)
+        conditions = await self.conditions(selection)
         if limit is None:
             return await self._count_all(conditions)
+        if conditions.earlier_keys:
+            return await self._count_by_creator(conditions, limit)
         if conditions.needs_only_link_tags:
             return await self._count(tagged_codes_statement(conditions), limit)
         if conditions.terms:
@@ -176,6 +190,13 @@ class SqlLinkLists:
         if conditions.can_use_unclicked_table:  # stale rows are rare, and verifying each row would be slow
             return await self._count(select(unclicked_links.c.id).where(*conditions.in_unclicked_table()), limit)
         return await self._count(_select_matches(conditions.all()), limit)
+
+    async def _count_by_creator(self, conditions: FilterConditions, limit: int) -> int:
+        count = 0
+        for part in conditions.by_creator():
+            if count < limit:
+                count += await self.count(part.selection, limit - count)
+        return count
 
     async def _count_all(self, conditions: FilterConditions) -> int:
         """Count all matches. If an index has only a few, this does not wait for a scan."""
@@ -218,8 +239,12 @@ class SqlLinkLists:
         await asyncio.sleep(0)  # let redirects run before the next statement is built
         return sample
 
-    def _conditions(self, selection: LinkFilter) -> FilterConditions:
-        return FilterConditions(self._database, selection, self._now())
+    async def conditions(self, selection: LinkFilter) -> FilterConditions:
+        """Return the conditions of a filter at this moment."""
+        rows: Rows = []
+        if selection.with_earlier_keys and selection.created_by:
+            rows = await self._read(earlier_keys_statement(selection.created_by, selection.space), self._database.read)
+        return FilterConditions(self._database, selection, self._now(), earlier_keys=[name for (name,) in rows])
 
     async def _count(self, rows: Select[Any], limit: int | None = None, reader: _Reader | None = None) -> int:
         ((count,),) = await self._read(count_statement(rows, limit), reader)

@@ -33,7 +33,7 @@ from urlshortener.links.sql_creates import KEY_LIFETIME, SqlLinkCreator
 from urlshortener.links.sql_history import read_activity, read_histories, read_history, record_changes
 from urlshortener.links.sql_lists import SqlLinkLists
 from urlshortener.links.sql_rows import LINK_COLUMNS, later_of, link_of, safe_links
-from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE, FilterConditions
+from urlshortener.links.sql_selection import IS_NOT_DELETED, IS_RESTORABLE
 from urlshortener.links.sql_tags import (
     delete_tag,
     forget_tag,
@@ -67,7 +67,6 @@ class SqlLinkRepository:
         now: Callable[[], datetime] = utc_now,
     ) -> None:
         self._database = database
-        self._now = now
         self._lists = SqlLinkLists(database, now)
         self._creator = SqlLinkCreator(database, random_code, now)
 
@@ -238,6 +237,7 @@ class SqlLinkRepository:
     ) -> LinkPage:
         page = await self.page(limit, after, selection)
         versions = {link.code: link.version for link in page.links}
+        conditions = await self._lists.conditions(selection)
 
         async def lock(connection: AsyncConnection) -> Sequence[Link]:
             locked = await lock_links(connection, self._database, versions, restorable=change.restore)
@@ -245,7 +245,7 @@ class SqlLinkRepository:
             if not changed:
                 return locked
             # These links have changed since the page was read, so they may no longer match.
-            matches = FilterConditions(self._database, selection, self._now()).without_indexes()
+            matches = conditions.without_indexes()
             statement = select(links.c.code).where(self._database.any_of(links.c.code, changed), matches)
             matching = {code for (code,) in await fetch_all(connection, statement)}
             return [link for link in locked if link.code in matching or link.code not in changed]

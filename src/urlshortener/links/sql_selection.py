@@ -18,6 +18,7 @@ from urlshortener.database.schema import (
     IS_IN_OTHER_SPACE,
     SEARCHED_LENGTH,
     SEARCHED_TEXT,
+    api_keys,
     link_clicks,
     link_tags,
     links,
@@ -29,7 +30,7 @@ from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
 from urlshortener.links.selection import ACTIVE, ALL, DELETED, DISABLED, EXPIRED, SCHEDULED, UNCLICKED, LinkFilter
 from urlshortener.links.target_url import escaped_spellings
-from urlshortener.principal import FIRST_SPACE
+from urlshortener.principal import FIRST_SPACE, KEY_NAME_PREFIX
 
 Conditions = Sequence[ColumnElement[bool]]
 
@@ -65,6 +66,7 @@ class FilterConditions:
     expansions: Expansions = field(default_factory=dict)  # these short texts are looked up like longer ones
     short_word: str = ""  # if set, this word of the text is looked up instead of all terms
     letter: str = ""  # a word of one character that hardly any link with all other terms contains
+    earlier_keys: Sequence[str] = ()  # the result of `earlier_keys_statement`, if the filter includes them
 
     @property
     def terms(self) -> frozenset[Term]:
@@ -153,6 +155,12 @@ class FilterConditions:
         """Return the conditions for the matches that were created at this time or later."""
         since = max(time, self.selection.created_after or time)
         return replace(self, selection=replace(self.selection, created_after=since))
+
+    def by_creator(self) -> Sequence["FilterConditions"]:
+        """Split the conditions for a key and its earlier keys into those for each key, the newest first."""
+        selection, names = self.selection, (self.selection.created_by, *self.earlier_keys)
+        selections = (replace(selection, created_by=name, with_earlier_keys=False) for name in names)
+        return [replace(self, selection=each, earlier_keys=()) for each in selections]
 
     def all(self, checked: Collection[Term] = ()) -> Conditions:
         """Return conditions for all matches. For the terms in `checked`, no index is used."""
@@ -264,7 +272,9 @@ class FilterConditions:
         """Return the conditions for everything except `terms`, the dates and the state."""
         selection = self.selection
         conditions = [IS_RESTORABLE if selection.state == DELETED else IS_NOT_DELETED, *self._space()]
-        if selection.created_by is not None:
+        if self.earlier_keys:
+            conditions.append(self.database.any_of(links.c.created_by, [selection.created_by, *self.earlier_keys]))
+        elif selection.created_by is not None:
             conditions.append(links.c.created_by == selection.created_by)
         if selection.target is not None:
             conditions.append(links.c.target == selection.target)
@@ -281,6 +291,15 @@ class FilterConditions:
         if self.selection.space == FIRST_SPACE or self.selection.target is not None:
             return [self.database.likely(is_in_space)]
         return [is_in_space, IS_IN_OTHER_SPACE]  # not with a target: SQLite would not use the index of targets
+
+
+def earlier_keys_statement(name: str, space: str | None) -> Select[Any]:
+    """Select the keys that a key has replaced, directly or indirectly, newest first. All names have the prefix."""
+    key_name = KEY_NAME_PREFIX + api_keys.c.name
+    is_in_space = [] if space is None else [api_keys.c.space == space]
+    replaced = select(api_keys.c.replaces).where(key_name == name, *is_in_space).cte("replaced", recursive=True)
+    replaced = replaced.union(select(api_keys.c.replaces).join(replaced, api_keys.c.id == replaced.c.replaces))
+    return select(key_name).where(api_keys.c.id.in_(select(replaced))).order_by(api_keys.c.created_at.desc())
 
 
 def count_statement(rows: Select[Any], limit: int | None) -> Select[Any]:

@@ -114,6 +114,7 @@ class LinkValidator:
             tag=selection.tag and normalise_tag(selection.tag, "tag"),
             target=selection.target and normalise_url(selection.target, self._allowed_schemes),
             domain=None if selection.domain is None else normalise_domain(selection.domain),
+            with_earlier_keys=selection.with_earlier_keys and selection.created_by is not None,
             created_after=_in_utc(selection.created_after),
             created_before=_in_utc(selection.created_before),
             space=principal.space,

@@ -4,15 +4,18 @@ import html
 import re
 import shlex
 from datetime import timedelta
+from uuid import UUID
 
 import httpx
 import pytest
 
-from tests.web.conftest import API_KEY, Clock
-from tests.web.dashboard.pages import follow, shorten, text_of
+from tests.web.conftest import API_KEY, Clock, Links
+from tests.web.dashboard.pages import change, follow, found, hidden_fields, shorten, text_of
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.sessions import Sessions
-from urlshortener.principal import ADMIN, Role
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.validation import NewLink
+from urlshortener.principal import ADMIN, Principal, Role
 
 
 def arguments_of(command: str) -> list[str]:
@@ -166,10 +169,29 @@ async def test_a_replacement_is_connected_to_all_keys_before_it(
     await keys.create(ADMIN, "third", Role.EDITOR, replaces=second.id)
     await keys.revoke(ADMIN, second.id)
     assert "“third” replaces “first”, which still works." in text_of(await browser.get("/ui/keys"))
-    await keys.revoke(ADMIN, first.id)
-    page = await browser.get("/ui/keys")
-    for name in ("first", "second"):
-        assert follow(page, f"Links created with the earlier key “{name}”") == f"/ui?created_by=key+{name}"
+
+
+async def test_the_links_of_a_key_and_its_earlier_keys_are_listed_exported_and_changed_together(
+    browser: httpx.AsyncClient, sessions: Sessions, links: Links, clock: Clock
+) -> None:
+    keys, ids = ApiKeys(sessions._database, clock), dict[str, UUID]()
+    for name, old in (("one", ""), ("two", "one"), ("three", "two"), ("later", "three"), ("other", "")):
+        key, _ = await keys.create(ADMIN, name, Role.EDITOR, replaces=ids.get(old))
+        ids[name] = key.id
+        creator = Principal(key.principal_name, Role.EDITOR)
+        await links.service.create(creator, NewLink("https://example.com/", name), OwnHosts((), ()))
+    await keys.revoke(ADMIN, ids["two"])
+    query = "created_by=key+three&earlier_keys=yes"
+    assert f'href="/ui?{html.escape(query)}" aria-label="Links: three"' in (await browser.get("/ui/keys")).text
+    expected = {"one", "two", "three"}
+    assert {*await found(browser, created_by="key three", earlier_keys="yes")} == expected
+    assert await found(browser, created_by="key three") == ["three"]
+    exported = (await browser.get(f"/ui/links.csv?{query}")).text
+    assert {name for name in ids if f"/{name}," in exported} == expected
+    confirmation = await change(browser, f"/ui/change?{query}", action="disable", all="yes")
+    assert "Created by: key three, including the keys it replaced" in text_of(confirmation)
+    await change(browser, f"/ui/change?{query}", **hidden_fields(confirmation))
+    assert {*await found(browser, state="disabled")} == expected
 
 
 async def test_a_key_that_still_works_is_pointed_out_after_many_rotations(

@@ -95,8 +95,7 @@ class KeyPages:
         if key and "confirmed" not in form:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
-            predecessors = _predecessors(keys, await self._keys.list_revoked(principal))
-            replacement = _replacements(keys, predecessors, self._now()).get(key.id)
+            replacement = _replacements(keys, await self._keys.list_revoked(principal), self._now()).get(key.id)
             consequence = _consequence_of_revoking(key, replacement, zone)
             fields = {"revoke": key_id, **return_fields(form)}
             credentials = await self._credentials.find(principal, key.principal_name)
@@ -129,7 +128,6 @@ class KeyPages:
         revoked = "" if may_be_forged(request) else request.query_params.get("revoked", "")
         keys = await self._keys.list(principal)
         revoked_keys = await self._keys.list_revoked(principal)
-        predecessors = _predecessors(keys, revoked_keys)
         if replaced and not form:
             form = _replacement_form(replaced, {old.name for old in (*keys, *revoked_keys)}, today)
         return await render(
@@ -146,8 +144,7 @@ class KeyPages:
             keys=keys,
             revoked_keys=revoked_keys[:_MAX_SHOWN_REVOKED_KEYS],
             replaced=replaced,
-            predecessors=predecessors,
-            replacements=_replacements(keys, predecessors, self._now()),
+            replacements=_replacements(keys, revoked_keys, self._now()),
             roles=KEY_ROLE_DESCRIPTIONS,
             today=today,
             suggested_dates={days: today + timedelta(days=days) for days in _SUGGESTED_LIFETIME_DAYS},
@@ -164,23 +161,16 @@ class KeyPages:
         )
 
 
-def _predecessors(keys: Sequence[ApiKey], revoked_keys: Sequence[ApiKey]) -> Mapping[UUID, Sequence[ApiKey]]:
-    """Map the id of each key to the keys that it has replaced, directly or indirectly, newest first."""
+def _replacements(keys: Sequence[ApiKey], revoked_keys: Sequence[ApiKey], now: datetime) -> Mapping[UUID, ApiKey]:
+    """Return the newest valid replacement of each key, by the id of the old key. `keys` begins with the newest."""
     by_id = {key.id: key for key in (*keys, *revoked_keys)}
 
-    def follow(key: ApiKey) -> Iterator[ApiKey]:
+    def predecessors(key: ApiKey) -> Iterator[ApiKey]:
         while key.replaces in by_id:  # a key can only replace an existing one, so there are no cycles
             key = by_id[key.replaces]
             yield key
 
-    return {key.id: list(follow(key)) for key in keys}
-
-
-def _replacements(
-    keys: Sequence[ApiKey], predecessors: Mapping[UUID, Sequence[ApiKey]], now: datetime
-) -> Mapping[UUID, ApiKey]:
-    """Return the newest valid replacement of each key, by the id of the old key. `keys` begins with the newest."""
-    return {old.id: key for key in reversed(keys) if key.is_valid(now) for old in predecessors[key.id]}
+    return {old.id: key for key in reversed(keys) if key.is_valid(now) for old in predecessors(key)}
 
 
 def _consequence_of_revoking(key: ApiKey, replacement: ApiKey | None, zone: tzinfo) -> str:

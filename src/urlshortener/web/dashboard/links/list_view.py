@@ -33,6 +33,7 @@ from urlshortener.links.selection import (
 from urlshortener.links.target_url import normalise_domain
 from urlshortener.links.url_parameters import split_at_query
 from urlshortener.messages import Message
+from urlshortener.principal import KEY_NAME_PREFIX
 from urlshortener.web.dashboard import HOME
 
 LINKS_ON_A_PAGE = 25  # also the most that can be selected
@@ -69,6 +70,7 @@ class ListView:
     domain: str = ""
     target: str = ""  # an exact URL
     created_by: str = ""  # the name of a principal
+    earlier_keys: str = ""  # "yes" adds the links of the keys that `created_by` has replaced
     state: str = ""  # a key of STATES
     since: date | None = None  # only links created on or after this day
     until: date | None = None  # only links created on or before this day
@@ -85,12 +87,14 @@ class ListView:
         """
         state, sort, period = (query.get(name, "") for name in ("state", "sort", "period"))
         text = code_or_text(query.get("q", "").replace("\0", " ").strip(), origin)
+        creator = query.get("created_by", "")
         return cls(
             text[:_MAX_SEARCH_LENGTH],
             query.get("tag", "").strip(),
             query.get("domain", "").strip(),
             query.get("target", "").strip(),
-            query.get("created_by", ""),
+            creator,
+            "yes" if query.get("earlier_keys") == "yes" and creator.startswith(KEY_NAME_PREFIX) else "",
             state if state in STATES else "",
             _parse_day(query.get("since", "")),
             _parse_day(query.get("until", "")),
@@ -139,6 +143,7 @@ class ListView:
             domain=self.domain or None,
             target=self.target or None,
             created_by=self.created_by or None,
+            with_earlier_keys=bool(self.earlier_keys),
             state=self.state or None,
             created_after=self._midnight(self.since),
             created_before=self._midnight(self.until and self.until + timedelta(days=1)),
