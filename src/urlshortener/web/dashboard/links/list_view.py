@@ -33,7 +33,7 @@ from urlshortener.links.selection import (
 from urlshortener.links.target_url import normalise_domain
 from urlshortener.links.url_parameters import split_at_query
 from urlshortener.messages import Message
-from urlshortener.principal import KEY_NAME_PREFIX
+from urlshortener.principal import KEY_NAME_PREFIX, is_principal_name
 from urlshortener.web.dashboard import HOME
 
 LINKS_ON_A_PAGE = 25  # also the most that can be selected
@@ -87,7 +87,7 @@ class ListView:
         """
         state, sort, period = (query.get(name, "") for name in ("state", "sort", "period"))
         text = code_or_text(query.get("q", "").replace("\0", " ").strip(), origin)
-        creator = query.get("created_by", "")
+        creator = _full_name(query.get("created_by", "").strip())
         return cls(
             text[:_MAX_SEARCH_LENGTH],
             query.get("tag", "").strip(),
@@ -215,6 +215,13 @@ def code_or_text(text: str, origin: str) -> str:
     short_url = re.match(rf"(?:https?://)?{host}(/+[^/?#]*)", text, re.IGNORECASE)
     code = code_in_path(unquote(short_url[1])) if short_url else None
     return code or re.sub(r"^/(?=[^/\s]+$)", "", text)
+
+
+def _full_name(typed: str) -> str:
+    """Return a typed name as the history stores it. A text that cannot be another name is the name of a key."""
+    if typed.startswith(KEY_NAME_PREFIX) or not typed:
+        return typed
+    return typed.lower() if is_principal_name(typed) else KEY_NAME_PREFIX + typed
 
 
 def _url(path: str, query: Mapping[str, object]) -> str:
