@@ -4,6 +4,8 @@ from typing import Any
 
 import httpx
 
+from urlshortener.errors import StoreUnavailable
+
 
 async def created(client: httpx.AsyncClient, **body: Any) -> dict[str, Any]:
     answer = await client.post("/api/v1/urls", json={"url": "https://example.com/", **body})
@@ -40,3 +42,7 @@ def summarise(outcome: dict[str, Any]) -> tuple[int, str, str | None]:
 async def count_tags(client: httpx.AsyncClient) -> dict[str, int]:
     items = (await client.get("/api/v1/tags")).json()["items"]
     return {tag["name"]: tag["links"] for tag in items}
+
+
+async def no_database(_: str) -> None:
+    raise StoreUnavailable("The link database does not answer.")
