@@ -9,6 +9,7 @@ import pytest
 
 from tests.web.api import created, no_database, problem
 from tests.web.conftest import RETENTION, Clock, access_event, client_for, open_analytics
+from tests.web.dashboard.pages import figures
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
@@ -27,7 +28,21 @@ async def test_counts_are_returned_without_the_links_database(
     shown = answer.json()
     assert (shown["code"], shown["access_count"], shown["visitors"]) == ("cat", 3, 2)
     assert shown["last_accessed_at"] == "2026-11-23T09:55:00.123456Z"
-    assert set(shown) == {"code", "access_count", "last_accessed_at", "bots", "visitors"}
+    assert set(shown) == {"code", "access_count", "last_accessed_at", "bots", "visitors", "clicks"}
+
+
+async def test_clicks_is_the_number_that_the_dashboard_shows(
+    analytics: httpx.AsyncClient, campaign: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
+) -> None:
+    await stats.record([access_event("cat", 1000, clock.at, user_agent="curl/8")])
+    for path, page in {
+        "cat": "links/cat?period=30d",
+        "cat?start=2026-11-17": "links/cat?period=7d",
+        "summary": "clicks?period=30d",
+    }.items():
+        counts = (await analytics.get(f"/api/v1/analytics/{path}")).json()
+        shown = int(figures(await campaign.get(f"/ui/{page}"))["Clicks by people"])
+        assert (counts["clicks"], counts["access_count"]) == (shown, shown + 1)
 
 
 async def test_a_link_without_clicks_has_a_count_of_zero(
@@ -35,7 +50,7 @@ async def test_a_link_without_clicks_has_a_count_of_zero(
 ) -> None:
     await created(shortener, code="cat")
     answer = await analytics.get("/api/v1/analytics/cat")
-    expected = {"code": "cat", "access_count": 0, "last_accessed_at": None, "bots": 0, "visitors": 0}
+    expected = {"code": "cat", "access_count": 0, "last_accessed_at": None, "bots": 0, "visitors": 0, "clicks": 0}
     assert (answer.status_code, answer.json()) == (200, expected)
 
 
@@ -144,8 +159,8 @@ async def test_counts_of_a_period_include_those_of_the_previous_period(
     days = (0, 0, 1, 2, 3)
     await stats.record([access_event("cat", n, clock.at - timedelta(days=back)) for n, back in enumerate(days)])
     answer = await analytics.get("/api/v1/analytics/cat", params={"start": "2026-11-22"})
-    totals = {"access_count": 3, "bots": 0, "visitors": 0}
-    previous = {"start": "2026-11-20", "end": "2026-11-22", **totals, "access_count": 2}
+    totals = {"access_count": 3, "bots": 0, "visitors": 0, "clicks": 3}
+    previous = {"start": "2026-11-20", "end": "2026-11-22", **totals, "access_count": 2, "clicks": 2}
     last = "2026-11-23T10:00:00.123456Z"
     expected = {"code": "cat", **totals, "last_accessed_at": last, "start": "2026-11-22", "end": "2026-11-24"}
     assert answer.json() == {**expected, "previous": previous}

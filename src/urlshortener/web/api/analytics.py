@@ -127,9 +127,9 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         start: _FirstDayOrAllTime = None,
         end: _EndDay = None,
     ) -> LinkAnalyticsPage:
-        """List links, those with the most clicks first.
+        """List links, the most followed first.
 
-        The counts include bots. The dashboard's “Clicks by people” is access_count minus bots.
+        `clicks` is the number that the dashboard shows as “Clicks by people”. `access_count` also includes bots.
 
         With start or end, only clicks in that period are counted. With code, only the links with these codes are
         listed. Codes without a link are ignored. Without code, links that were never followed are omitted.
@@ -159,7 +159,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
     async def get_summary(request: Request, start: _FirstDay = None, end: _EndDay = None, tag: _Tag = None) -> Summary:
         """Get the total counts of all links, or of the links with a tag, in a period.
 
-        The counts include bots. The dashboard's “Clicks by people” is access_count minus bots.
+        `clicks` is the number that the dashboard shows as “Clicks by people”. `access_count` also includes bots.
 
         The previous period consists of whole days. If the requested period includes today, the dashboard counts the
         previous one only up to the current time of day, so its trend can differ. To compare only whole days, set end to
@@ -196,7 +196,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
     async def get_analytics(code: str, start: _FirstDayOrAllTime = None, end: _EndDay = None) -> LinkAnalytics:
         """Get the counts of a link.
 
-        The counts include bots. The dashboard's “Clicks by people” is access_count minus bots.
+        `clicks` is the number that the dashboard shows as “Clicks by people”. `access_count` also includes bots.
 
         With start or end, only clicks in that period are counted. A period consists of whole days in the time zone of
         the service. Old counts are only stored by month, so an old period is extended to whole months. The response

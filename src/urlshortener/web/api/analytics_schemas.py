@@ -17,7 +17,8 @@ from urlshortener.web.api.problem_schema import OMITTED
 
 Dimension = Literal["source", "country", "browser", "system", "device", "city"]
 
-_ACCESS_COUNT = "All redirects, including those of bots. Subtract `bots` to get the dashboard's “Clicks by people”."
+_ACCESS_COUNT = "All redirects, including those of bots."
+_CLICKS = "Clicks by people: `access_count` minus `bots`. This is the number that the dashboard shows."
 _PREVIOUS = (
     "The previous period. Omitted if its counts were deleted. It has whole days, while the dashboard compares a period "
     "that includes today only up to the current time of day."
@@ -64,11 +65,12 @@ class Totals:
     access_count: Annotated[int, Field(description=_ACCESS_COUNT)]
     bots: int
     visitors: int
+    clicks: Annotated[int, Field(description=_CLICKS)]
 
     @classmethod
     def of(cls, stats: PeriodStats) -> "Totals":
         period = stats.period
-        return cls(period.start, period.end, stats.access_count, stats.bots, stats.visitors)
+        return cls(period.start, period.end, stats.access_count, stats.bots, stats.visitors, _clicks(stats))
 
 
 @with_config(
@@ -79,6 +81,7 @@ class Totals:
             "last_accessed_at": "2030-01-01T10:00:00.123456Z",
             "bots": 31,
             "visitors": 870,
+            "clicks": 1173,
         }
     }
 )
@@ -95,13 +98,16 @@ class LinkAnalytics:
     visitors: Annotated[
         int, Field(description="The sum of each day's distinct visitors, including bots. Accurate to 2 %.")
     ]
+    clicks: Annotated[int, Field(description=_CLICKS)]
     start: Annotated[date, Field(description="The first day.")] = OMITTED
     end: Annotated[date, Field(description="The day after the last day.")] = OMITTED
     previous: Annotated[Totals, Field(description=_PREVIOUS)] = OMITTED
 
     @classmethod
     def of(cls, stats: LinkStats) -> "LinkAnalytics":
-        return cls(stats.code, stats.access_count, _utc(stats.last_accessed_at), stats.bots, stats.visitors)
+        return cls(
+            stats.code, stats.access_count, _utc(stats.last_accessed_at), stats.bots, stats.visitors, _clicks(stats)
+        )
 
     @classmethod
     def of_period(cls, link: LinkStats, stats: PeriodStats, previous: PeriodStats | None) -> "LinkAnalytics":
@@ -111,6 +117,7 @@ class LinkAnalytics:
             _utc(link.last_accessed_at),
             stats.bots,
             stats.visitors,
+            _clicks(stats),
             stats.period.start,
             stats.period.end,
             OMITTED if previous is None else Totals.of(previous),
@@ -141,6 +148,7 @@ class Summary:
     access_count: Annotated[int, Field(description=_ACCESS_COUNT)]
     bots: int
     visitors: Annotated[int, Field(description="The sum of each link's distinct visitors on each day, including bots.")]
+    clicks: Annotated[int, Field(description=_CLICKS)]
     previous: Annotated[Totals, Field(description=_PREVIOUS)] = OMITTED
 
     @classmethod
@@ -153,6 +161,7 @@ class Summary:
             totals.access_count,
             totals.bots,
             totals.visitors,
+            totals.clicks,
             OMITTED if previous is None else Totals.of(previous),
         )
 
@@ -245,6 +254,10 @@ class Explanation:
             dict(found.stores),
             [str(note) for note in found.notes],
         )
+
+
+def _clicks(stats: LinkStats | PeriodStats) -> int:
+    return stats.access_count - stats.bots
 
 
 def _utc(at: datetime | None) -> datetime | None:
