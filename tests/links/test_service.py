@@ -15,7 +15,8 @@ from urlshortener.errors import ExpiryInPast, Forbidden, Incomplete, InvalidUrl,
 from urlshortener.links import writer
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import BulkChange
-from urlshortener.links.link import Change, Link
+from urlshortener.links.creation import Creation
+from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.resolver import LinkResolver
 from urlshortener.links.service import LinkService
@@ -99,7 +100,7 @@ async def test_an_expiry_in_the_past_is_rejected(links: LinkService, store: Fake
 
 async def test_one_invalid_link_does_not_affect_the_others(links: LinkService) -> None:
     first, second, third = await links.create_many(ADMIN, [NewLink(URL), NewLink("x"), NewLink(URL)], HOSTS)
-    assert isinstance(first, Link) and isinstance(second, InvalidUrl) and isinstance(third, Link)
+    assert isinstance(first, Creation) and isinstance(second, InvalidUrl) and isinstance(third, Creation)
 
 
 async def test_an_unknown_link_is_not_found(links: LinkService) -> None:

@@ -10,6 +10,7 @@ import pytest
 from tests.links.stores import NOW, draft, keyed, later, migrated_database, opened
 from urlshortener.errors import CodeTaken, Forbidden, InvalidRequest, NotFound
 from urlshortener.links.bulk_change import BulkChange, TagCount
+from urlshortener.links.creation import Creation
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.resolver import LinkResolver
@@ -125,7 +126,7 @@ async def test_an_idempotency_key_finds_no_link_of_another_space(links: LinkServ
     first, other = await links.create(ADMIN, new, HOSTS), await links.create(TEAM, new, HOSTS)
     assert first.code != other.code
     [in_bulk] = await links.create_many(TEAM, [new], HOSTS)
-    assert in_bulk == other
+    assert in_bulk == Creation(other, is_replayed=True)
     assert await links.find_created(ADMIN, "key") == {"key": first}
     [error] = await store.add_many([keyed("key", "dog", b"another body", space="team")])
     assert isinstance(error, InvalidRequest)
@@ -133,11 +134,11 @@ async def test_an_idempotency_key_finds_no_link_of_another_space(links: LinkServ
 
 async def test_a_link_of_another_space_is_not_reused(links: LinkService) -> None:
     new = NewLink(URL, reuse=True)
-    first, _ = await links.create_or_reuse(ADMIN, new, HOSTS)
-    other, is_new = await links.create_or_reuse(TEAM, new, HOSTS)
-    assert is_new and other.code != first.code
-    for principal, link in ((ADMIN, first), (TEAM, other)):
-        assert await links.create_or_reuse(principal, new, HOSTS) == (link, False)
+    first = await links.create_or_reuse(ADMIN, new, HOSTS)
+    other = await links.create_or_reuse(TEAM, new, HOSTS)
+    assert not other.is_reused and other.link.code != first.link.code
+    for principal, link in ((ADMIN, first.link), (TEAM, other.link)):
+        assert await links.create_or_reuse(principal, new, HOSTS) == Creation(link, is_reused=True)
 
 
 async def test_a_cached_link_is_not_shown_in_another_space(links: LinkService) -> None:

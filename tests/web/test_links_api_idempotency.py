@@ -17,6 +17,27 @@ async def test_a_repeated_request_returns_the_same_link(shortener: httpx.AsyncCl
     assert first.json() == again.json()
 
 
+@pytest.mark.parametrize("reuse", [False, True])
+async def test_only_a_repeated_create_is_marked_as_replayed(shortener: httpx.AsyncClient, reuse: bool) -> None:
+    body = {"url": "https://example.com/", "reuse": reuse}
+    responses = [await shortener.post("/api/v1/urls", json=body, headers={"Idempotency-Key": key}) for key in "aab"]
+    assert [response.headers.get("Idempotent-Replayed") for response in responses] == [None, "true", None]
+
+
+async def test_a_bulk_create_is_marked_as_replayed_only_if_it_has_links_and_none_is_new(
+    shortener: httpx.AsyncClient,
+) -> None:
+    valid, invalid = {"url": "https://example.com/"}, {"url": "x"}
+    for items, expected in (
+        ([invalid], None),
+        ([invalid, valid], None),
+        ([invalid, valid], "true"),
+        ([invalid, valid, valid], None),
+    ):
+        response = await shortener.post("/api/v1/urls/bulk", json={"items": items}, headers={"Idempotency-Key": "k"})
+        assert (response.status_code, response.headers.get("Idempotent-Replayed")) == (200, expected)
+
+
 async def test_a_repeated_create_returns_the_current_state_of_the_link(shortener: httpx.AsyncClient) -> None:
     key = {"Idempotency-Key": "k"}
     body = {"url": "https://example.com/", "code": "cat"}

@@ -13,7 +13,6 @@ from uuid import UUID
 from urlshortener.clock import utc_now
 from urlshortener.errors import (
     CodeTaken,
-    Gone,
     InvalidBody,
     InvalidRequest,
     LinkChanged,
@@ -26,6 +25,7 @@ from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange, ChangedLinks
+from urlshortener.links.creation import Creation, is_same, outcome_for
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal, Draft, Link, redirect_periods
 from urlshortener.links.own_hosts import OwnHosts
@@ -42,7 +42,7 @@ from urlshortener.links.selection import (
 )
 from urlshortener.links.tag_service import TagService
 from urlshortener.links.target_url import DEFAULT_SCHEMES, domain_of, normalise_domain
-from urlshortener.links.validation import REUSE_FIELDS, LinkValidator, NewLink, check_order
+from urlshortener.links.validation import LinkValidator, NewLink, check_order
 from urlshortener.links.writer import LinkWriter
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, Role
@@ -92,25 +92,28 @@ class LinkService:
         Raises InvalidUrl, InvalidCode, InvalidBody, InvalidParameter, ExpiryInPast, CodeTaken or KeyReused, or Gone if
         the earlier link was deleted.
         """
+        return (await self._create(principal, new, own_hosts)).link
+
+    async def _create(self, principal: Principal, new: NewLink, own_hosts: OwnHosts) -> Creation:
         principal.require(Role.CREATOR)
         draft = self._validator.draft(principal, new, own_hosts, self._now())
-        outcome = _outcome_for(principal, draft, await self._writer.create(draft))
+        outcome = outcome_for(principal, draft, await self._writer.create(draft))
         if isinstance(outcome, InvalidRequest):
             raise outcome
         return outcome
 
-    async def create_or_reuse(self, principal: Principal, new: NewLink, own_hosts: OwnHosts) -> tuple[Link, bool]:
+    async def create_or_reuse(self, principal: Principal, new: NewLink, own_hosts: OwnHosts) -> Creation:
         """Like `create`, but if `new.reuse` is set, return an active link with the same values if there is one.
 
-        The values are the target, the options and, if the client has chosen one, the code. Also return whether the link
-        is new. Two concurrent requests may still create two links. A creator only gets its own, unchanged links.
+        The values are the target, the options and, if the client has chosen one, the code. Two concurrent requests may
+        still create two links. A creator only gets its own, unchanged links.
         """
         if new.reuse:
             principal.require(Role.CREATOR)
             link = await self._find_same(principal, self._validator.draft(principal, new, own_hosts, self._now()))
             if link is not None:
-                return link, False
-        return await self.create(principal, new, own_hosts), True
+                return Creation(link, is_reused=True)
+        return await self._create(principal, new, own_hosts)
 
     async def _find_same(self, principal: Principal, draft: Draft) -> Link | None:
         """Return an active link with the values of this draft, unless its idempotency key was already used."""
@@ -120,11 +123,11 @@ class LinkService:
         selection = LinkFilter(target=draft.target, state=ACTIVE, created_by=created_by, space=principal.space)
         page = await self._read_page(_MAX_COMPARED, None, selection, CREATED)
         visible = (link for link in page.links if principal.has(Role.VIEWER) or link.version == 1)
-        return next((link for link in visible if _is_same(link, draft)), None)
+        return next((link for link in visible if is_same(link, draft)), None)
 
     async def create_many(
         self, principal: Principal, new: Sequence[NewLink], own_hosts: OwnHosts
-    ) -> Sequence[Link | InvalidRequest]:
+    ) -> Sequence[Creation | InvalidRequest]:
         """Create many links. Return the link or the error of each request in `new`, in the same order.
 
         The errors are those that `create` would raise.
@@ -134,7 +137,7 @@ class LinkService:
         ids = sorted((codes.random_id() for _ in new), reverse=True)  # so that lists keep the order of the request
         drafts = [self._draft_or_error(principal, each, own_hosts, now, id_) async for each, id_ in _in_steps(new, ids)]
         created = iter(await self._writer.create_many([draft for draft in drafts if isinstance(draft, Draft)]))
-        return [_outcome_for(principal, each, next(created)) if isinstance(each, Draft) else each for each in drafts]
+        return [outcome_for(principal, each, next(created)) if isinstance(each, Draft) else each for each in drafts]
 
     async def check_many(
         self, principal: Principal, new: Sequence[NewLink], own_hosts: OwnHosts
@@ -480,25 +483,6 @@ def _conflict(draft: Draft, taken: Mapping[str, Link], counts: Mapping[str, int]
     if counts[fold_case(draft.code)] > 1:
         return RepeatedCode(draft.code)
     return None
-
-
-def _is_same(link: Link, draft: Draft) -> bool:
-    """Return whether a link has the same options as a draft. If the client chose a code, it must match too."""
-    has_code = not draft.code_was_chosen or link.code == draft.code
-    return has_code and all(getattr(link, name) == getattr(draft, name) for name in REUSE_FIELDS)
-
-
-def _outcome_for(principal: Principal, draft: Draft, stored: Link | InvalidRequest) -> Link | InvalidRequest:
-    """Return the answer to a request for a new link. After a repeated request, `stored` may be an older link."""
-    if isinstance(stored, InvalidRequest):
-        return stored
-    if stored.is_deleted:
-        return Gone(Message("The link that was created with this Idempotency-Key has been deleted."), "Idempotency-Key")
-    if principal.has(Role.VIEWER):
-        return stored
-    # A creator must not see what others have changed since.
-    sent = {name: getattr(draft, name) for name in ("target", "enabled", *REUSE_FIELDS)}
-    return dataclasses.replace(stored, **sent, updated_at=stored.created_at)
 
 
 def _not_found() -> NotFound:

@@ -1,6 +1,6 @@
 """The API routes for links. They only translate between HTTP and `LinkService`, which contains all rules."""
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from typing import Annotated, Any
@@ -11,8 +11,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import InvalidRequest, NotFound, Unavailable
+from urlshortener.links.creation import Creation
 from urlshortener.links.idempotency_keys import key_of_item
-from urlshortener.links.link import UNCHANGED, Change, Link
+from urlshortener.links.link import UNCHANGED, Change
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import Principal
@@ -36,6 +37,14 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.qr_code import MEDIA_TYPES, QrCodeStyle, qr_code
 
 PATH = "/api/v1/urls"
+_REPLAYED = "Idempotent-Replayed"
+_REPLAYED_HEADER = {
+    _REPLAYED: {
+        "description": "`true` if nothing was created, because an earlier request had the same idempotency key. "
+        "Otherwise, the header is omitted.",
+        "schema": {"type": "string"},
+    }
+}
 
 IdempotencyKey = Annotated[
     str | None,
@@ -43,6 +52,7 @@ IdempotencyKey = Annotated[
         alias="Idempotency-Key",
         description=(
             "1 to 128 printable ASCII characters. For 30 days, the same key and body return the same link. "
+            f"If nothing new was created for this reason, the response has the header `{_REPLAYED}: true`. "
             "API keys with the role `creator` share one set of these keys, and all other API keys share another."
         ),
         json_schema_extra={"pattern": r"^[\x20-\x7e]{1,128}$"},
@@ -55,7 +65,10 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
     router = api_router(PATH, "links")
 
     @router.post(
-        "", status_code=201, response_model=ShortLink, responses=problems(400, 401, 409, 410, 413, 415, 422, 503)
+        "",
+        status_code=201,
+        response_model=ShortLink,
+        responses={201: {"headers": _REPLAYED_HEADER}, **problems(400, 401, 409, 410, 413, 415, 422, 503)},
     )
     async def create_link(request: Request, body: LinkCreate, idempotency_key: IdempotencyKey = None) -> Response:
         """Create a link.
@@ -68,13 +81,14 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
         new = NewLink(**vars(body), idempotency_key=idempotency_key)
         own_hosts = public_url.own_hosts(request.scope)
         request.app.state.limits.count_new_links(request.scope, request.state.principal)
-        link, is_new = await links.create_or_reuse(request.state.principal, new, own_hosts)
-        return _json(ShortLink.of(link, short_origin), 201 if is_new else 200, {"Location": f"{PATH}/{link.code}"})
+        creation = await links.create_or_reuse(request.state.principal, new, own_hosts)
+        headers = {"Location": f"{PATH}/{creation.link.code}", **_replay_headers([creation])}
+        return _json(ShortLink.of(creation.link, short_origin), 200 if creation.is_reused else 201, headers)
 
     @router.post(
         "/bulk",
         response_model=BulkResult,
-        responses=problems(400, 401, 413, 415, 422, 503),
+        responses={200: {"headers": _REPLAYED_HEADER}, **problems(400, 401, 413, 415, 422, 503)},
         openapi_extra={"requestBody": CSV_BODY},
     )
     async def create_links(request: Request, body: BulkCreate, idempotency_key: IdempotencyKey = None) -> Response:
@@ -91,7 +105,8 @@ def links_router(links: LinkService, public_url: PublicUrl) -> APIRouter:
         created = iter(await links.create_many(request.state.principal, new, public_url.own_hosts(request.scope)))
         outcomes = [next(created) if isinstance(item, NewLink) else item for item in body.items]
         failed = sum(isinstance(outcome, InvalidRequest) for outcome in outcomes)
-        return _json({"failed": failed, "items": [_bulk_item(outcome, short_origin) for outcome in outcomes]})
+        items = [_bulk_item(outcome, short_origin) for outcome in outcomes]
+        return _json({"failed": failed, "items": items}, headers=_replay_headers(outcomes))
 
     @router.get("", response_model=ShortLinkPage, responses=problems(400, 401, 422, 503))
     async def list_links(
@@ -207,6 +222,12 @@ def _with_key(item: NewLink, request_key: str | None, position: int) -> NewLink:
     return replace(item, idempotency_key=key_of_item(request_key, position))
 
 
+def _replay_headers(outcomes: Sequence[Creation | InvalidRequest]) -> Mapping[str, str]:
+    """Return the header that marks a repeated request, if there are links and none of them is new."""
+    replayed = [outcome.is_replayed for outcome in outcomes if isinstance(outcome, Creation)]
+    return {_REPLAYED: "true"} if replayed and all(replayed) else {}
+
+
 def _file(media_type: str, *errors: int) -> dict[int | str, dict[str, Any]]:
     """Return the `responses` of a route that sends a file."""
     schema = {"type": "string"} if media_type.startswith("text/") else {"type": "string", "format": "binary"}
@@ -219,10 +240,10 @@ def _json(value: object, status: int = 200, headers: Mapping[str, str] | None = 
     return Response(msgspec.json.encode(value), status, headers, "application/json")
 
 
-def _bulk_item(outcome: Link | InvalidRequest, origin: str) -> dict[str, object]:
+def _bulk_item(outcome: Creation | InvalidRequest, origin: str) -> dict[str, object]:
     """Return the content of a BulkItemResult, as a dictionary without the fields that do not apply."""
-    if isinstance(outcome, Link):
-        return {"status": 201, "link": ShortLink.of(outcome, origin)}
+    if isinstance(outcome, Creation):
+        return {"status": 201, "link": ShortLink.of(outcome.link, origin)}
     problem = problem_of(outcome).as_dict()
     if problem.get("field") == "Idempotency-Key":
         problem["field"] = "idempotency_key"

@@ -145,7 +145,7 @@ class ListPages:
                 link = await self._copy(principal, form["replaces"], form.get("code", ""), own_hosts)
             else:
                 renamed = await self._find_renamed(principal, parameter_tags(form))
-                link, _ = await self._links.create_or_reuse(principal, read_new_link(form, renamed), own_hosts)
+                link = (await self._links.create_or_reuse(principal, read_new_link(form, renamed), own_hosts)).link
         except CodeTaken as error:
             explained, free = await self._explain_taken(principal, error), await self._find_free_code(principal, error)
             return await self._list_page(request, principal, form, explained, free_code=free)
