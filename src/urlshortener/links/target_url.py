@@ -104,6 +104,11 @@ def normalise_domain(text: str) -> str:
     return host
 
 
+def has_space(text: str) -> bool:
+    """Whether a URL, as it was typed, has a space inside it. This is valid, but often a mistake."""
+    return len(text.split(maxsplit=1)) > 1
+
+
 def domain_of(url: str) -> str:
     """Return the host of a normalised URL, or an empty text if it has none, such as `mailto:cat@example.com`.
 

@@ -10,6 +10,7 @@ from urlshortener.errors import InvalidBody, InvalidCode, InvalidRequest
 from urlshortener.links.codes import MAX_CUSTOM_LENGTH, check_new_code
 from urlshortener.links.link import Change, Link
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
+from urlshortener.links.target_url import has_space
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
@@ -261,10 +262,22 @@ def _read_target(form: Mapping[str, str], target: str) -> str:
     target = set_parameters(target, edited)
     if not _is_edited(form, "url"):
         return target
-    url = with_scheme(re.sub("[\r\n]", "", form.get("url", "")))  # a textarea keeps pasted line breaks
+    url = _read_url(form)
     if any(form.get(f"shown_{name}") for name in PARAMETERS):  # otherwise, the address was the whole target
         url = keep_campaign(url, form.get("shown_url", ""), target)
     return add_parameters(url, edited)
+
+
+def _read_url(form: Mapping[str, str]) -> str:
+    return with_scheme(re.sub("[\r\n]", "", form.get("url", "")))  # a textarea keeps pasted line breaks
+
+
+def space_warning_query(form: Mapping[str, str]) -> str:
+    """Return the query parameter that makes the next page warn about a space in the URL, or an empty string.
+
+    The saved target cannot be checked instead, because its `%20` may have been pasted, or belong to a campaign name.
+    """
+    return "&space=1" if _is_edited(form, "url") and has_space(_read_url(form)) else ""
 
 
 def error_messages(error: InvalidRequest | None, fields: Collection[str]) -> dict[str, str]:

@@ -1,12 +1,12 @@
 """The page on which an imported table is checked and corrected."""
 
 import asyncio
-import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from starlette.responses import Response
 
+from urlshortener.links.target_url import has_space
 from urlshortener.links.url_parameters import removed_parts
 from urlshortener.web.dashboard.change_descriptions import describe_url_change
 from urlshortener.web.dashboard.imports.columns import COLUMNS, NAME_IS_CODE
@@ -19,7 +19,6 @@ from urlshortener.web.dashboard.imports.updates import MAX_UPDATES, Update, Upda
 from urlshortener.web.dashboard.render import render
 
 _SHOWN_ROWS = 100
-_SPACE = re.compile(r"\s")
 
 
 async def show_preview(
@@ -85,8 +84,8 @@ def _rows_with_spaces(table: LinkTable, findings: Findings) -> Sequence[int]:
     """Return the positions of new rows in the first part whose URL is valid, but contains a space."""
     place = table.columns.index("url")
     ignored = {*findings.existing, *(each for each, messages in findings.errors.messages.items() if "url" in messages)}
-    urls = enumerate(row[place].strip() for row in table.rows[:PART_ROWS])
-    return [position for position, url in urls if position not in ignored and _SPACE.search(url)]
+    urls = enumerate(row[place] for row in table.rows[:PART_ROWS])
+    return [position for position, url in urls if position not in ignored and has_space(url)]
 
 
 def _only_changes_targets(new_count: int, findings: Findings) -> bool:

@@ -36,6 +36,7 @@ from urlshortener.web.dashboard.link_form import (
     read_changes,
     restoring_form,
     settings_form,
+    space_warning_query,
     with_typed_tag,
 )
 from urlshortener.web.dashboard.links.history import UndoState, plan_direct_undo, shown_undo_state
@@ -123,7 +124,7 @@ class LinkPages:
             raise
         except InvalidRequest as error:
             return await self._show_settings(request, principal, link, form, error)
-        return redirect(f"{_settings_url(view, request)}&saved=1")
+        return redirect(f"{_settings_url(view, request)}&saved=1{space_warning_query(form)}")
 
     async def show_qr_code(self, request: Request, principal: Principal) -> Response:
         """Send the QR code of a link as an SVG or PNG file."""
@@ -220,6 +221,7 @@ class LinkPages:
             "restored_fields": () if error else edited_settings(form),
             "has_past_end": has_past_end(form, self._now()),
             "is_saved": "saved" in request.query_params,
+            "has_space": "space" in request.query_params,
             "parameters": PARAMETERS,
             "has_campaign": any(form.get(name) or form.get(f"shown_{name}") for name in PARAMETERS),
         }

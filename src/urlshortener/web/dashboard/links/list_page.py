@@ -39,6 +39,7 @@ from urlshortener.web.dashboard.link_form import (
     parameter_tags,
     read_new_link,
     similar_link_form,
+    space_warning_query,
     suggest_code,
     taken_code_error,
     target_of,
@@ -157,7 +158,7 @@ class ListPages:
             return await self._list_page(request, principal, form, InvalidRequest(error.message))
         self._campaigns.add(link.target)
         old_link = await self._handle_old_link(principal, form) if "replaces" in form else {}
-        return redirect(f"{HOME}?{urlencode({'created': link.code, **old_link})}")
+        return redirect(f"{HOME}?{urlencode({'created': link.code, **old_link})}{space_warning_query(form)}")
 
     async def _handle_old_link(self, principal: Principal, form: Mapping[str, str]) -> Mapping[str, str]:
         """Delete a replaced link on request. Return the query that offers to restore it, or else to delete it."""
@@ -290,6 +291,7 @@ class ListPages:
             selected=failed.codes or request.query_params.getlist("selected"),
             changed=[link.code for link in page.links if link.code in changed],
             created=await self._find_link(principal, request.query_params.get("created")),
+            has_space="space" in request.query_params,
             replaced=await self._find_link(principal, form.get("replaces") or request.query_params.get("replaces")),
             restored=await self._find_link(principal, _restored_code(request)),
             message=await self._message(request, principal, deleted, undo, page),
