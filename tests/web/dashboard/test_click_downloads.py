@@ -65,13 +65,29 @@ async def test_the_name_of_a_filtered_download_contains_the_filter(campaign: htt
         assert f"''{name}2026" in response.headers["Content-Disposition"]
 
 
-async def test_links_and_clicks_can_be_exported_from_the_import_page(campaign: httpx.AsyncClient) -> None:
+async def test_links_can_be_exported_from_the_import_page(campaign: httpx.AsyncClient) -> None:
     page = await campaign.get("/ui/import")
     urls = {name: html.unescape(url) for name, url in re.findall(r'<h3>(.*?)</h3> <a [^>]*href="(.*?)"', page.text)}
     links = await campaign.get(urls["All links"])
     assert sorted(row.partition(",")[0] for row in links.text.splitlines()[1:]) == ["cat", "dog", "fox"]
-    days = await campaign.get(urls["Clicks in the last 12 months"])
-    assert sum(int(row.split(",")[1]) for row in days.text.splitlines()[1:]) == 54
+
+
+@pytest.mark.parametrize("content", ["clicks", "links"])
+async def test_the_export_has_the_same_periods_and_files_as_the_report(
+    campaign: httpx.AsyncClient, content: str
+) -> None:
+    export, report = await campaign.get("/ui/import"), await campaign.get("/ui/clicks")
+    names = {label: name for name, label in re.findall(r'<option value="(\w+)"[^>]*>(.*?)</option>', export.text)}
+    menu = report.text.partition('<nav class="periods"')[2].partition("</nav>")[0]
+    urls = {label: html.unescape(url) for url, label in re.findall(r'href="(.*?)"[^>]*>(.*?)</a>', menu)}
+    assert "Last month" in urls and f'name="csv" value="{content}"' in export.text
+    for label, url in urls.items():
+        file = await campaign.get("/ui/clicks", params={"period": names[label], "csv": content})
+        expected = await campaign.get(f"{url}&csv={content}")
+        assert (file.headers["Content-Disposition"], file.text) == (
+            expected.headers["Content-Disposition"],
+            expected.text,
+        )
 
 
 async def test_clicks_on_a_group_of_links_can_be_filtered_and_downloaded(campaign: httpx.AsyncClient) -> None:

@@ -35,7 +35,14 @@ from urlshortener.web.dashboard.clicks.tables import (
     table_by_source,
     time_columns,
 )
-from urlshortener.web.dashboard.clicks.view import ALL_TIME, MAX_LINKS_FOR_GRAPH, PERIODS, View
+from urlshortener.web.dashboard.clicks.view import (
+    ALL_TIME,
+    CALENDAR_PERIODS,
+    MAX_LINKS_FOR_GRAPH,
+    PERIODS,
+    View,
+    dates_of,
+)
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.links.change_messages import tag_message
 from urlshortener.web.dashboard.links.list_view import ListView
@@ -65,7 +72,10 @@ class GroupPages:
         parameters = dict(request.query_params)
         if tag := parameters.pop("tag", "").strip():
             return redirect(f"{tag_url(normalise_tag(tag, 'tag'))}?{urlencode(parameters)}".removesuffix("?"))
-        return await self._show(request, principal, View.read(ALL_CLICKS, request.query_params, _DEFAULT_PERIOD), None)
+        view = View.read(ALL_CLICKS, request.query_params, _DEFAULT_PERIOD, [*PERIODS, *CALENDAR_PERIODS])
+        if view.period in CALENDAR_PERIODS:
+            view = replace(view, period="", dates=dates_of(view.period, self._analytics.calendar.today))
+        return await self._show(request, principal, view, None)
 
     async def show_tags(self, request: Request, principal: Principal) -> Response:
         """Show the tags by name, beginning at the query parameter `start`.

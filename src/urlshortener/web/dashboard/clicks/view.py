@@ -31,6 +31,14 @@ PERIODS = {
     "12m": Message("12 months"),
 }
 
+CALENDAR_PERIODS = {
+    "yesterday": YESTERDAY,
+    "last_week": Message("Last week"),
+    "month": Message("This month"),
+    "last_month": Message("Last month"),
+}
+"""Reports link to these periods by their dates. The form for exports sends their names."""
+
 
 def days_of(name: str, today: date) -> tuple[date, int]:
     """Return the first day of a period that ends today, and how many days earlier the previous period begins."""
@@ -43,18 +51,23 @@ def days_of(name: str, today: date) -> tuple[date, int]:
     return today - (days - 1) * _DAY, days
 
 
+def dates_of(name: str, today: date) -> tuple[date, date]:
+    """Return the first and the last day of one of CALENDAR_PERIODS."""
+    monday, first_of_month = today - today.weekday() * _DAY, today.replace(day=1)
+    return {
+        "yesterday": (today - _DAY, today - _DAY),
+        "last_week": (monday - 7 * _DAY, monday - _DAY),
+        "month": (first_of_month, today),
+        "last_month": ((first_of_month - _DAY).replace(day=1), first_of_month - _DAY),
+    }[name]
+
+
 def calendar_periods(oldest: date, today: date) -> Mapping[str, tuple[date, date]]:
     """Return the first and the last day of common reporting periods, by label.
 
     None of them begins before `oldest`.
     """
-    monday, first_of_month = today - today.weekday() * _DAY, today.replace(day=1)
-    periods = {
-        YESTERDAY: (today - _DAY, today - _DAY),
-        Message("Last week"): (monday - 7 * _DAY, monday - _DAY),
-        Message("This month"): (first_of_month, today),
-        Message("Last month"): ((first_of_month - _DAY).replace(day=1), first_of_month - _DAY),
-    }
+    periods = {label: dates_of(name, today) for name, label in CALENDAR_PERIODS.items()}
     return {label: days for label, days in periods.items() if days[0] >= oldest}
 
 

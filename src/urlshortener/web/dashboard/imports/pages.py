@@ -14,6 +14,7 @@ from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import HOME
+from urlshortener.web.dashboard.clicks.view import CALENDAR_PERIODS, PERIODS
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.imports.columns import COLUMNS
 from urlshortener.web.dashboard.imports.importer import Findings, Importer, errors_to_correct
@@ -222,6 +223,7 @@ async def _form(
         had_left_out_rows=had_left_out_rows,
         max_bytes=_MAX_TABLE_BYTES,
         advice=ADVICE,
+        periods=PERIODS | CALENDAR_PERIODS,
     )
 
 
