@@ -20,7 +20,7 @@ async def shorten(browser: httpx.AsyncClient, url: str, **fields: str) -> httpx.
 
 async def created_code(response: httpx.Response) -> str:
     assert response.status_code == 303, response.text
-    return response.headers["Location"].removeprefix("/ui?created=")
+    return response.headers["Location"].removeprefix("/ui?created=").partition("&")[0]
 
 
 class SettingsFields(HTMLParser):
