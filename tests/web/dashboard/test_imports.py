@@ -11,7 +11,7 @@ import pytest
 
 from tests.web.conftest import Links
 from tests.web.dashboard.imports import TABLE, Fields, TableForm, check, codes_in, corrected, create, finish, send
-from tests.web.dashboard.pages import shorten, text_of
+from tests.web.dashboard.pages import follow, shorten, text_of
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links.service import LinkService
 from urlshortener.principal import ADMIN
@@ -323,3 +323,7 @@ async def test_a_list_of_urls_keeps_its_empty_rows_if_it_needs_a_header(browser:
 async def test_a_forged_row_number_causes_no_server_error(browser: httpx.AsyncClient, number: int, button: str) -> None:
     rest = base64.b64encode(zlib.compress(b'{"cells": {"url": ["no address"]}, "numbers": [%d]}' % number)).decode()
     assert (await send(browser, [("id", "0" * 16), ("rest", rest), (button, "yes")])).status_code == 200
+
+
+async def test_the_link_to_the_exports_says_what_can_be_exported(browser: httpx.AsyncClient) -> None:
+    assert follow(await browser.get("/ui/import"), "Export links or clicks") == "#export"
