@@ -321,8 +321,8 @@ def test_a_button_updates_titles_from_a_table_but_enter_does_not(chromium: Brows
         title.fill("Summer ")
         page.keyboard.press("Enter")
         expect(title).to_have_attribute("value", "Summer")  # in the new preview
-        page.get_by_role("button", name="Update 1 title").click()
-        expect(page.get_by_role("main").get_by_text("1 title was updated.")).to_be_visible()
+        page.get_by_role("button", name="Update 1 existing link").click()
+        expect(page.get_by_role("main").get_by_text("1 link was updated.")).to_be_visible()
         page.get_by_role("button", name="Create 1 link").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("1 link created")
         page.goto(f"{pages_of(system)}/ui/links/{code}")
@@ -414,7 +414,7 @@ def test_the_preview_of_a_wide_table_shows_whole_cells_and_errors(
         page.goto(f"{pages_of(system)}/ui/import")
         page.locator("#table").fill(table)
         page.get_by_role("button", name="Preview the import").click()
-        expect(page.get_by_role("button", name="Change the target of /")).to_be_visible()
+        expect(page.get_by_role("button", name="Update 1 existing link")).to_be_visible()
         cut_off = "fields => fields.filter(each => each.scrollWidth > each.clientWidth).map(each => each.value)"
         assert page.locator(".cells input").evaluate_all(cut_off) == []
         assert page.locator(".cells .check").first.evaluate("label => label.offsetWidth") < 250
@@ -436,26 +436,9 @@ def test_a_table_changes_targets_but_not_with_enter(chromium: Browser, system: S
         if has_scripts:
             assert page.evaluate("document.documentElement.scrollWidth") == 360
             check_accessibility(page)
-        page.locator("#url-0").press("Enter")
-        expect(page.get_by_text("2 links cannot be created yet")).to_be_visible()
-        page.get_by_role("button", name="Change the targets of 2 existing links…").click()
-        page.get_by_role("button", name="Change the targets of 2 existing links", exact=True).click()
-        expect(page.get_by_text("2 targets were changed.")).to_be_visible()
+        page.locator("#title-0").fill("Moved ")
+        page.keyboard.press("Enter")
+        expect(page.locator("#title-0")).to_have_attribute("value", "Moved")  # in the new preview
+        page.get_by_role("button", name="Update 2 existing links (2 new targets)").click()
+        expect(page.get_by_role("main").get_by_text("2 links were updated.")).to_be_visible()
     assert httpx.get(f"{system.shortener}/{codes[0]}", timeout=5).headers["Location"] == "https://example.com/moved"
-
-
-@pytest.mark.parametrize("has_scripts", [True, False])
-def test_one_button_offers_to_change_a_single_target(chromium: Browser, system: System, has_scripts: bool) -> None:
-    code = create_link(system)
-    with new_page(chromium, java_script_enabled=has_scripts) as page:
-        sign_in(page, system)
-        page.goto(f"{pages_of(system)}/ui/import")
-        page.locator("#table").fill(f"url,code\nexample.com/moved,{code}\n")
-        page.get_by_role("button", name="Preview the import").click()
-        offer = page.get_by_role("button", name=f"Change the target of /{code}…")
-        expect(offer).to_have_count(1)
-        expect(page.locator(".cells").get_by_role("button", name="Change")).to_have_count(1 if has_scripts else 0)
-        offer.click()
-        page.get_by_role("button", name=f"Change the target of /{code}", exact=True).click()
-        expect(page.get_by_text("1 target was changed.")).to_be_visible()
-    assert httpx.get(f"{system.shortener}/{code}", timeout=5).headers["Location"] == "https://example.com/moved"

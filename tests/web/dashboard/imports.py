@@ -50,18 +50,10 @@ async def finish(browser: httpx.AsyncClient, page: httpx.Response, fields: Field
     return await send(browser, fields or TableForm(page.text).fields, finish=value)
 
 
-async def preview_targets(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
-    """Return the preview of the new targets. Press the button that leads to it, if there is one."""
-    if 'name="preview_targets"' not in page.text:
-        return page
-    return await send(browser, TableForm(page.text).fields, preview_targets="yes")
-
-
-async def change_targets(
-    browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None
-) -> httpx.Response:
-    [keys] = re.findall('name="targets" value="([^"]*)"', (await preview_targets(browser, page)).text)
-    return await send(browser, fields or TableForm(page.text).fields, targets=keys)
+async def update(browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None) -> httpx.Response:
+    """Press the button that updates existing links."""
+    [keys] = re.findall('name="update" value="([^"]*)"', page.text)
+    return await send(browser, fields or TableForm(page.text).fields, update=keys)
 
 
 def codes_in(page: httpx.Response) -> list[str]:

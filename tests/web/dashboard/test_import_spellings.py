@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock
-from tests.web.dashboard.imports import Fields, TableForm, change_targets, check, create, send
+from tests.web.dashboard.imports import Fields, TableForm, check, create, send, update
 from tests.web.dashboard.pages import shorten, text_of
 from urlshortener.web.dashboard.imports.spellings import MAX_REPLACEMENTS
 
@@ -128,9 +128,9 @@ async def test_new_targets_are_previewed_again_after_a_replacement(browser: http
     for code in ("ant", "bee"):
         await shorten(browser, "https://example.com/old", code=code)
     page = await check(browser, "url,code,utm_source\nexample.com/a,ant,Web\nexample.com/b,bee,web")
-    page = await change_targets(browser, page, with_replacements(page))
-    assert "The UTM values were replaced" in page.text and "were changed" not in page.text
-    assert "2 targets were changed." in text_of(await change_targets(browser, page))
+    page = await update(browser, page, with_replacements(page))
+    assert "The UTM values were replaced" in page.text and "were updated" not in page.text
+    assert "2 links were updated." in text_of(await update(browser, page))
 
 
 async def test_only_the_values_that_were_shown_are_replaced(browser: httpx.AsyncClient) -> None:

@@ -6,7 +6,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.imports import TableForm, check, create, send
+from tests.web.dashboard.imports import TableForm, check, create, update
 from tests.web.dashboard.pages import follow, shorten, text_of
 from tests.web.dashboard.undo import NO_HOSTS
 from urlshortener.errors import StoreUnavailable
@@ -18,15 +18,6 @@ from urlshortener.web.dashboard.imports.table import PART_ROWS
 from urlshortener.web.dashboard.imports.updates import MAX_UPDATES
 
 
-def previewed_titles(page: httpx.Response) -> str:
-    [keys] = re.findall('name="titles" value="([^"]*)"', page.text)
-    return str(keys)
-
-
-async def update_titles(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Response:
-    return await send(browser, TableForm(page.text).fields, titles=previewed_titles(page))
-
-
 async def test_titles_of_existing_links_are_updated_on_request(browser: httpx.AsyncClient, links: Links) -> None:
     table = "url,code,title\n" + "".join(f"example.com/,{code},{{}}\n" for code in ("ant", "bee", "cat", "dog"))
     await create(browser, TableForm((await check(browser, table.format("Atn", "", "Cat", "Dog"))).text).fields)
@@ -35,8 +26,8 @@ async def test_titles_of_existing_links_are_updated_on_request(browser: httpx.As
         "Saved title: Atn",
         "No title is saved",
     ]
-    page = await update_titles(browser, page)
-    assert "Create 1 link 2 titles were updated." in text_of(page) and 'name="titles"' not in page.text
+    page = await update(browser, page)
+    assert "Create 1 link 2 links were updated." in text_of(page) and 'name="update"' not in page.text
     saved = await links.service.get_many(ADMIN, ["ant", "bee", "cat", "dog", "eel"])
     assert {code: link.title for code, link in saved.items()} == {
         "ant": "Ant",
@@ -49,25 +40,25 @@ async def test_titles_of_existing_links_are_updated_on_request(browser: httpx.As
 async def test_the_import_ends_when_the_last_title_is_updated(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="ant")
     page = await check(browser, "url,code,title\nexample.com/,ant,Corrected")
-    assert "<h1>Update 1 title</h1>" in page.text
-    page = await update_titles(browser, page)
-    assert "Import finished 1 title was updated." in text_of(page) and 'action="/ui/import"' not in page.text
+    assert "<h1>Update 1 existing link</h1>" in page.text
+    page = await update(browser, page)
+    assert "Import finished 1 link was updated." in text_of(page) and 'action="/ui/import"' not in page.text
     assert "Corrected" in text_of(await browser.get(follow(page, "Show the changed links")))
 
 
 async def test_updating_titles_twice_does_not_look_like_a_failure(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="ant")
     page = await check(browser, "url,code,title\nexample.com/,ant,Corrected")
-    await update_titles(browser, page)
-    assert "Import finished There were no new titles to save." in text_of(await update_titles(browser, page))
+    await update(browser, page)
+    assert "Import finished There were no changes to save." in text_of(await update(browser, page))
 
 
 async def test_a_title_that_was_changed_after_the_preview_is_kept(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="ant")
     page = await check(browser, "url,code,title\nexample.com/,ant,From the table")
     await links.service.update(ADMIN, "ant", Change(title="From a colleague"), NO_HOSTS)
-    text = text_of(await update_titles(browser, page))
-    assert "No titles were updated. 1 link was not updated" in text and "Saved title: From a colleague" in text
+    text = text_of(await update(browser, page))
+    assert "No links were updated. 1 link was not updated" in text and "Saved title: From a colleague" in text
 
 
 async def test_a_conflict_is_reported_if_other_titles_were_updated(browser: httpx.AsyncClient, links: Links) -> None:
@@ -75,22 +66,22 @@ async def test_a_conflict_is_reported_if_other_titles_were_updated(browser: http
         await shorten(browser, "https://example.com/", code=code)
     page = await check(browser, "url,code,title\nexample.com/,ant,Ant\nexample.com/,bee,Bee")
     await links.service.update(ADMIN, "bee", Change(title="From a colleague"), NO_HOSTS)
-    assert "1 title was updated. 1 link was not updated" in text_of(await update_titles(browser, page))
+    assert "1 link was updated. 1 link was not updated" in text_of(await update(browser, page))
 
 
 async def test_an_invalid_title_is_not_reported_as_a_conflict(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="ant")
     page = await check(browser, "url,code,title\nexample.com/,ant,Typed")
     fields = [(name, "x" * 600 if name == "title" else value) for name, value in TableForm(page.text).fields]
-    text = text_of(await send(browser, fields, titles=previewed_titles(page)))
-    assert "No titles were updated." in text and "1 link cannot be created" in text and "since the preview" not in text
+    text = text_of(await update(browser, page, fields))
+    assert "No links were updated." in text and "1 link cannot be created" in text and "since the preview" not in text
 
 
 async def test_a_cleared_title_is_not_reported_as_saved(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="ant", title="Old")
     page = await check(browser, "url,code,title\nexample.com/,ant,New")
     fields = [(name, "" if name == "title" else value) for name, value in TableForm(page.text).fields]
-    assert "no new titles to save" in text_of(await send(browser, fields, titles=previewed_titles(page)))
+    assert "no changes to save" in text_of(await update(browser, page, fields))
 
 
 async def test_a_long_table_says_that_later_titles_are_not_compared(browser: httpx.AsyncClient) -> None:
@@ -106,8 +97,8 @@ async def test_many_titles_are_shown_and_updated_in_steps(browser: httpx.AsyncCl
     clock.advance(minutes=1)
     for count in (MAX_UPDATES, 5):
         assert text_of(page).count("Saved title: Old") == count
-        page = await update_titles(browser, page)
-        assert f"{count} titles were updated." in text_of(page)
+        page = await update(browser, page)
+        assert f"{count} links were updated." in text_of(page)
     assert "Saved title" not in text_of(page)
     assert f"admin changed the titles of {MAX_UPDATES + 5} links" in text_of(await browser.get("/ui/activity"))
 
@@ -130,5 +121,5 @@ async def test_the_table_is_kept_if_titles_cannot_be_updated(
     await shorten(browser, "https://example.com/", code="ant")
     page = await check(browser, "url,code,title\nexample.com/,ant,Typed")
     monkeypatch.setattr(LinkService, "update", fail)
-    page = await update_titles(browser, page)
+    page = await update(browser, page)
     assert "Nothing you typed is lost." in text_of(page) and ("title", "Typed") in TableForm(page.text).fields

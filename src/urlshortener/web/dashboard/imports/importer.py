@@ -31,8 +31,7 @@ class Findings:
     errors: RowErrors = field(default_factory=RowErrors)
     existing: Mapping[int, str] = field(default_factory=dict)  # the code of the link that makes a row unnecessary
     duplicates: Mapping[int, str] = field(default_factory=dict)  # the code of a link with the same target
-    new_titles: Mapping[int, Update] = field(default_factory=dict)
-    new_targets: Mapping[int, Update] = field(default_factory=dict)
+    updates: Mapping[int, Update] = field(default_factory=dict)
     replacements: Sequence[Replacement] = ()  # of campaign parameters with an unusual spelling
     created: int = 0  # the number of links that earlier parts have created
 
@@ -88,8 +87,7 @@ class Importer:
             errors=await describe_errors(self.links, self.principal, table, errors_to_correct(errors), self.own_hosts),
             existing=existing,
             duplicates={each: code for each, code in found.items() if each not in errors and keys[each] not in used},
-            new_titles=await self.updates.find_titles(table, errors),
-            new_targets=await self.updates.find_targets(table, errors),
+            updates=await self.updates.find(table, errors),
             replacements=await self._find_replacements(rows, {*existing, *found}),
             created=await self.links.count_created(self.principal, state.key_prefix) if state.done else 0,
         )

@@ -2,7 +2,7 @@
 
 import asyncio
 import dataclasses
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Collection, Container, Mapping, Sequence
 from functools import partial
 
 from starlette.requests import Request
@@ -34,7 +34,7 @@ _MAX_TABLE_BYTES = 4 * 1024 * 1024
 _MAX_BYTES = _MAX_TABLE_BYTES + 768 * 1024  # the form that the page sends back is larger than the table
 _TOO_LARGE = Message("The table is larger than 4 MiB. %(advice)s", advice=ADVICE)
 # Buttons and checkboxes that show the preview again, without saving anything.
-_PREVIEW_FIELDS = {"check", "preview_targets", "remove", "remove_repeated", "replace"}
+_PREVIEW_FIELDS = {"check", "remove", "remove_repeated", "replace"}
 _RETRY_SECONDS = 5
 
 
@@ -110,10 +110,9 @@ async def _submit_checked(
             table = await asyncio.to_thread(lambda: table.without(table.repeated_rows))
         if wants_preview:
             findings = await importer.inspect(table, state, await importer.check(table))
-            wants_targets = "preview_targets" in texts or "targets" in texts
-            return await show_preview(table, state, findings, wants_targets=wants_targets, replaced="replace" in texts)
-        if "titles" in texts or "targets" in texts:
-            return await _update_links(importer, table, state, texts)
+            return await show_preview(table, state, findings, replaced="replace" in texts)
+        if "update" in texts:
+            return await _update_links(importer, table, state, _words(texts["update"]))
         checksums_to_skip = _words(texts.get("finish", b""))
         return await _submit_part(importer, table, state, only_valid=only_valid, checksums_to_skip=checksums_to_skip)
     except Unavailable as error:
@@ -141,26 +140,21 @@ async def _edit_as_text(importer: Importer, table: LinkTable) -> Response:
 
 
 async def _update_links(
-    importer: Importer, table: LinkTable, state: ImportState, texts: Mapping[str, bytes]
+    importer: Importer, table: LinkTable, state: ImportState, previewed: Collection[str]
 ) -> Response:
-    """Give existing links the titles or the targets of their rows, and show the table again."""
-    updates = importer.updates
-    button, find = ("titles", updates.find_titles) if "titles" in texts else ("targets", updates.find_targets)
-    found = await find(table, await importer.check(table))
-    result = await updates.save(found.values(), _words(texts[button]))
+    """Give existing links the previewed values of their rows, and show the table again."""
+    found = await importer.updates.find(table, await importer.check(table))
+    result = await importer.updates.save(found.values(), previewed)
     errors = await importer.check(table)  # a row whose target was saved has no conflict any more
     findings = await importer.inspect(table, state, errors)
-    if button == "titles":
-        return await show_preview(table, state, findings, updated=(button, result))
-    undo_url = await _undo_url(importer, result.saved)
-    return await show_preview(table, state, findings, updated=(button, result), undo_url=undo_url, wants_targets=True)
+    return await show_preview(table, state, findings, updated=result, undo_url=await _undo_url(importer, result.saved))
 
 
 async def _undo_url(importer: Importer, changed: Sequence[Link]) -> str:
-    """Return the URL of the list with an "Undo" button for these new targets, or "" if the list cannot undo them."""
+    """Return the URL of the list with an "Undo" button for these updates, or "" if the list cannot undo them."""
     if not 0 < len(changed) <= LINKS_ON_A_PAGE:
         return ""
-    undo = await find_undo(importer.links, importer.principal, "set_target", changed, importer.own_hosts)
+    undo = await find_undo(importer.links, importer.principal, "update", changed, importer.own_hosts)
     return ListView(sort="changed").url_of(HOME, done=undo.action, undo=undo.items) if undo and undo.versions else ""
 
 

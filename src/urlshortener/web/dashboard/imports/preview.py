@@ -1,7 +1,9 @@
 """The page on which an imported table is checked and corrected."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Mapping, Sequence
+from itertools import islice
 from typing import Any
 
 from starlette.responses import Response
@@ -9,7 +11,7 @@ from starlette.responses import Response
 from urlshortener.links.target_url import has_space
 from urlshortener.links.url_parameters import removed_parts
 from urlshortener.web.dashboard.change_descriptions import describe_url_change
-from urlshortener.web.dashboard.imports.columns import COLUMNS, NAME_IS_CODE
+from urlshortener.web.dashboard.imports.columns import COLUMNS
 from urlshortener.web.dashboard.imports.importer import Findings
 from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.spellings import MAX_REPLACEMENTS, format_replacements
@@ -27,23 +29,21 @@ async def show_preview(
     findings: Findings,
     *,
     problem: str = "",
-    updated: tuple[str, UpdateResult] | None = None,
+    updated: UpdateResult | None = None,
     undo_url: str = "",
     nothing_created: bool = False,
-    wants_targets: bool = False,
     replaced: bool = False,
 ) -> Response:
     """Show the first part of a table.
 
-    `problem` says why the table could not be checked. `updated` has the name of the button that has just updated links,
-    and the result. `undo_url` opens a page that can undo this update. `nothing_created` means that the user has tried
-    to create the links, but none were created. With `wants_targets`, the new targets are previewed even if the table
-    also has other rows. `replaced` means that UTM values have just been replaced.
+    `problem` says why the table could not be checked. `updated` is the result of the update that has just been saved,
+    and `undo_url` opens a page that can undo it. `nothing_created` means that the user has tried to create the links,
+    but none were created. `replaced` means that UTM values have just been replaced.
     """
     count = await asyncio.to_thread(sum, map(any, table.rows))
-    new_count = count - len(findings.existing)
-    needs_attention = findings.created or nothing_created or any(each != NAME_IS_CODE for each in table.warnings)
-    previews_targets = wants_targets or (not needs_attention and _only_changes_targets(new_count, findings))
+    # In other tables, a code may be taken by accident. So a row with a new target is also shown as an error.
+    expects_targets = not nothing_created and _is_about_existing_links(table, findings)
+    retargeted = findings.updates.keys() - findings.existing.keys() if expects_targets else set()
     return await render(
         "import_table.html",
         table=table.first_part().with_left_out_cells(),
@@ -52,9 +52,10 @@ async def show_preview(
         repeated=await asyncio.to_thread(lambda: table.repeated_rows),
         filled_columns=await asyncio.to_thread(lambda: table.with_left_out_cells().filled_columns),
         count=count,
-        new_count=new_count,
+        new_count=count - len(findings.existing) - len(retargeted),
         state=state,
-        errors=findings.errors.messages,
+        errors={position: each for position, each in findings.errors.messages.items() if position not in retargeted},
+        retargeted=retargeted,
         suggested_codes=findings.errors.suggested_codes,
         conflicts=findings.errors.conflicts,
         existing=findings.existing,
@@ -64,9 +65,7 @@ async def show_preview(
         replacements=findings.replacements,
         replacements_field=format_replacements(findings.replacements),
         max_replacements=MAX_REPLACEMENTS,
-        new_titles=findings.new_titles,
-        new_targets=findings.new_targets,
-        **_target_preview(findings.new_targets if previews_targets else {}),
+        **_update_preview(findings.updates),
         created=findings.created,
         created_url=result_url(state),
         problem=problem,
@@ -75,7 +74,6 @@ async def show_preview(
         nothing_created=nothing_created,
         labels=COLUMNS,
         shown=_SHOWN_ROWS,
-        max_updates=MAX_UPDATES,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
     )
 
@@ -88,19 +86,21 @@ def _rows_with_spaces(table: LinkTable, findings: Findings) -> Sequence[int]:
     return [position for position, url in urls if position not in ignored and has_space(url)]
 
 
-def _only_changes_targets(new_count: int, findings: Findings) -> bool:
-    """Whether all rows that are not skipped change a target.
-
-    A single row does not count, because its code may be taken by accident.
-    """
-    return 1 < new_count == len(findings.errors.conflicts) and len(findings.new_targets) == min(new_count, MAX_UPDATES)
+def _is_about_existing_links(table: LinkTable, findings: Findings) -> bool:
+    """Whether most rows of the first part, and at least two, have the code of an existing link."""
+    count = len({*findings.existing, *findings.updates})
+    return count > max(1, sum(map(any, table.rows[:PART_ROWS])) / 2)
 
 
-def _target_preview(updates: Mapping[int, Update]) -> Mapping[str, Any]:
-    """Return the template variables that compare the saved targets with the new ones."""
-    urls = {position: (link.target, change.values["target"]) for position, (link, change) in updates.items()}
+def _update_preview(found: Mapping[int, Update]) -> Mapping[str, Any]:
+    """Return the template variables that describe the updates that one request can save."""
+    updates = dict(islice(found.items(), MAX_UPDATES))
+    values = {position: change.values for position, (_, change) in updates.items()}
+    urls = {each: (updates[each].link.target, new["target"]) for each, new in values.items() if "target" in new}
     return {
-        "previews_targets": bool(urls),
+        "updates": updates,
+        "all_updates": found,
+        "changed_fields": Counter(name for new in values.values() for name in new),
         "url_changes": {position: describe_url_change(*pair) for position, pair in urls.items()},
         "removed_parts": sorted({part for pair in urls.values() for part in removed_parts(*pair)}),
     }

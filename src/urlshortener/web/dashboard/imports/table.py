@@ -236,11 +236,12 @@ class LinkTable:
         return {position: links.get(position, no_url) for position, row in enumerate(self.rows) if any(row)}
 
     def updatable_values(self, positions: Sequence[int]) -> Mapping[int, NewLink]:
-        """Return the code, the target and the title of these rows, by position. Rows without a code are left out.
+        """Return the code, the target, the title and the tags of these rows, by position.
 
-        The other columns are ignored, so their errors do not matter.
+        Rows without a code are left out. The other columns are ignored, so their errors do not matter.
         """
-        places = [place for place, name in enumerate(self.columns) if name in ("url", "code", "title", *PARAMETERS)]
+        names = "url", "code", "title", "tags", *PARAMETERS
+        places = [place for place, name in enumerate(self.columns) if name in names]
         rows = [[self.rows[position][place] for place in places] for position in positions]
         found = LinkTable([self.columns[place] for place in places], rows, positions).links(UTC)
         return {positions[index]: row for index, row in found.items() if isinstance(row, NewLink) and row.code}

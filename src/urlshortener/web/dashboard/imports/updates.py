@@ -1,18 +1,18 @@
-"""Updates the titles or the targets of existing links from a table that is imported again."""
+"""Updates the targets, titles and tags of existing links from a table that is imported again."""
 
 import asyncio
 import zlib
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from itertools import islice
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from urlshortener.errors import CodeTaken, ExpiryInPast, InvalidRequest, LinkChanged, LinkExists, NotFound
 from urlshortener.link_key import fold_case
-from urlshortener.links.link import Change, Link
+from urlshortener.links.link import NO_CHANGE, Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.service import LinkService
+from urlshortener.links.tags import normalise_tags, split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.imports.table import LinkTable
@@ -22,7 +22,7 @@ MAX_UPDATES = 100
 
 
 class Update(NamedTuple):
-    """A change that would give a saved link the value of its row."""
+    """A change that would give a saved link the values of its row."""
 
     link: Link
     change: Change
@@ -59,52 +59,32 @@ class LinkUpdates:
         checked = await self._check(table, positions)
         return {position: error for position, _, error in checked if isinstance(error, LinkExists)}
 
-    async def find_titles(self, table: LinkTable, errors: Mapping[int, InvalidRequest]) -> Mapping[int, Update]:
-        """Return the first MAX_UPDATES titles that differ from the saved ones, by the position of their row.
+    async def find(self, table: LinkTable, errors: Mapping[int, InvalidRequest]) -> Mapping[int, Update]:
+        """Return the updates by the position of their row, in order. Of several rows for a link, the first one counts.
 
-        Only rows with the code and the target of a saved link are compared. Empty cells are ignored. If a link has
-        several rows with a title, the first one counts.
+        A new target needs exactly the code of a link. This code must be in no other row of `table`, because the
+        intended target would be unclear. Deleted links are ignored.
         """
-        codes = {position: error.taken for position, error in errors.items() if isinstance(error, LinkExists)}
-        first_rows: dict[str, tuple[int, str]] = {}
-        for position, row in (await _read(table, codes)).items():
-            if title := (row.title or "").strip():
-                first_rows.setdefault(codes[position], (position, title))
-        saved = await self._links.get_many(self._principal, list(first_rows)) if first_rows else {}
-        different = (
-            (position, Update(saved[code], Change(title=title)))
-            for code, (position, title) in first_rows.items()
-            if code in saved and _without_line_breaks(saved[code].title or "") != _without_line_breaks(title)
-        )
-        return dict(islice(different, MAX_UPDATES))
-
-    async def find_targets(self, table: LinkTable, errors: Mapping[int, InvalidRequest]) -> Mapping[int, Update]:
-        """Return the first MAX_UPDATES targets that differ from the saved ones, by the position of their row.
-
-        A row must have a valid URL, and exactly the code of a link that is not deleted. A code that is in several rows
-        of `table` is ignored, because the intended target is unclear.
-        """
-        positions = [position for position, error in errors.items() if not isinstance(error, LinkExists)]
-        rows = {
-            error.taken: (position, row.url)
-            for position, row, error in await self._check(table, positions)
-            if isinstance(error, CodeTaken) and not isinstance(error, LinkExists) and error.taken == row.code
+        checked = await self._check(table, errors)
+        uses = await asyncio.to_thread(lambda: Counter(table.folded_codes)) if checked else Counter()
+        rows: dict[str, tuple[int, NewLink, bool]] = {}
+        for position, row, error in checked:
+            if isinstance(error, LinkExists):
+                rows.setdefault(error.taken, (position, row, False))
+            elif isinstance(error, CodeTaken) and error.taken == row.code and uses[fold_case(error.taken)] == 1:
+                rows[error.taken] = position, row, True
+        saved = await self._links.get_many(self._principal, list(rows)) if rows else {}
+        updates = {
+            position: Update(saved[code], _differences(saved[code], row, has_new_target=has_new_target))
+            for code, (position, row, has_new_target) in rows.items()
+            if code in saved and not saved[code].is_deleted
         }
-        if not rows:
-            return {}
-        uses = await asyncio.to_thread(lambda: Counter(table.folded_codes))
-        saved = await self._links.get_many(self._principal, list(rows))
-        different = (
-            (position, Update(saved[code], Change(target=url)))
-            for code, (position, url) in rows.items()
-            if code in saved and not saved[code].is_deleted and uses[fold_case(code)] == 1
-        )
-        return dict(islice(different, MAX_UPDATES))
+        return {position: update for position, update in updates.items() if update.change != NO_CHANGE}
 
     async def save(self, updates: Iterable[Update], previewed: Collection[str]) -> UpdateResult:
         """Save the updates whose `preview_key` is in `previewed`. After Unavailable, the call can be repeated."""
         previewed_ids = {key.partition(":")[0] for key in previewed}
-        requested = [update for update in updates if update.link.id.hex in previewed_ids]
+        requested = [update for update in updates if update.link.id.hex in previewed_ids][:MAX_UPDATES]
         saved = []
         for link, change in (update for update in requested if update.preview_key in previewed):
             with suppress(LinkChanged, NotFound):
@@ -116,14 +96,22 @@ class LinkUpdates:
     async def _check(
         self, table: LinkTable, positions: Collection[int]
     ) -> Sequence[tuple[int, NewLink, InvalidRequest | None]]:
-        """Check only the code, the target and the title of these rows."""
-        rows = await _read(table, positions)
+        """Check only the code, the target, the title and the tags of these rows."""
+        rows = await asyncio.to_thread(table.updatable_values, sorted(positions)) if positions else {}
         errors = await self._links.check_many(self._principal, list(rows.values()), self._own_hosts) if rows else []
         return list(zip(rows, rows.values(), errors, strict=True))
 
 
-async def _read(table: LinkTable, positions: Collection[int]) -> Mapping[int, NewLink]:
-    return await asyncio.to_thread(table.updatable_values, sorted(positions)) if positions else {}
+def _differences(link: Link, row: NewLink, *, has_new_target: bool) -> Change:
+    """Return the values of a valid row that differ from those of its link. Empty cells are ignored."""
+    values: dict[str, Any] = {"target": row.url} if has_new_target else {}
+    title = (row.title or "").strip()
+    if title and _without_line_breaks(title) != _without_line_breaks(link.title or ""):
+        values["title"] = title
+    tags = normalise_tags(row.tags or ())
+    if tags and {*tags} != {*split_tags(",".join(link.tags))}:  # a saved tag may contain a Japanese comma
+        values["tags"] = tags
+    return Change(**values)
 
 
 def _without_line_breaks(title: str) -> str:

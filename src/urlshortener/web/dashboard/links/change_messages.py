@@ -56,7 +56,8 @@ _UNDO_RESULTS = {
 }
 # After these actions have been undone, the list reports the opposite action.
 OPPOSITES = {"add_tag": "remove_tag", "remove_tag": "add_tag", "enable": "disable", "disable": "enable"}
-_RESULTS = {action: result for action, (_, result) in ACTIONS.items()} | _UNDO_RESULTS
+_IMPORT_RESULTS = {"update": Message("Updated %(links)s.")}
+_RESULTS = {action: result for action, (_, result) in ACTIONS.items()} | _UNDO_RESULTS | _IMPORT_RESULTS
 _ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
 _RESTORED_AS_DISABLED = Message("Links to blocked domains are restored as disabled.")
 

@@ -23,6 +23,7 @@ _CHANGED_FIELDS = {
     "add_tag": {"tags"},
     "remove_tag": {"tags"},
     "set_target": {"target"},
+    "update": {"target", "title", "tags"},  # by an import
     "set_end": {"expires_at"},
     "remove_end": {"expires_at"},
     "set_expired_url": {"expired_url"},
@@ -137,6 +138,8 @@ async def _undo_own_change(
 def _is_result_of(change: LinkChange, action: str) -> bool:
     if not change.fields.keys() <= _CHANGED_FIELDS[action]:
         return False
+    if action == "update":
+        return True
     if "tags" in change.fields:
         old, new = change.fields["tags"]
         return {*old} < {*new} if action == "add_tag" else {*old} > {*new}

@@ -45,14 +45,13 @@ document.addEventListener("input", ({ target }) => {
   for (const name of ["aria-invalid", "aria-describedby"]) target.removeAttribute(name);
   target.nextElementSibling.style.visibility = "hidden"; // without moving the next rows
   if (document.querySelector(".cells [aria-invalid]")) return;
-  for (const outdated of document.querySelectorAll("#errors, #error-count, [name=valid], [name=finish], [name=preview_targets]")) {
+  for (const outdated of document.querySelectorAll("#errors, #error-count, [name=valid], [name=finish]")) {
     outdated.style.visibility = "hidden";
   }
 });
 
-// The buttons in an error message preview the new target, or enter the suggested code.
+// The button in an error message enters the suggested code.
 document.addEventListener("click", ({ target }) => {
-  if (target.matches(".change-target")) document.querySelector("[name=preview_targets]").click();
   if (!target.matches(".cells .error button[value]")) return;
   const field = target.parentElement.previousElementSibling;
   field.value = target.value;
