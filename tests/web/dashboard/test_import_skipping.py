@@ -1,13 +1,14 @@
 """Finishing an import although some rows have errors."""
 
 import re
+from unittest.mock import Mock
 
 import httpx
 import pytest
 
 from tests.web.dashboard.imports import TableForm, check, codes_in, corrected, create, finish, send
 from tests.web.dashboard.pages import shorten, text_of
-from urlshortener.web.dashboard.imports.table import PART_ROWS
+from urlshortener.web.dashboard.imports.table import PART_ROWS, LinkTable
 
 
 async def test_repeating_a_request_does_not_create_rows_with_errors(browser: httpx.AsyncClient) -> None:
@@ -173,9 +174,6 @@ async def test_the_cells_are_kept_if_all_rows_are_left_out(browser: httpx.AsyncC
 
 
 async def test_no_other_code_is_suggested_for_a_row_that_was_pasted_twice(browser: httpx.AsyncClient) -> None:
-    page = await check(browser, "url,code\nexample.com/a,ant\nexample.com/a,ant\nexample.com/b,ant")
-    assert re.findall(r"Use /([\w-]+)", page.text) == ["ant-2"]
-    assert page.text.index("Use /ant-2") > page.text.index('id="code-2"')
     page = await check(browser, "url,code\nexample.com/a,my code\nexample.com/a,my code")
     assert re.findall(r"Use /([\w-]+)", page.text) == ["my-code"]
 
@@ -187,21 +185,41 @@ async def test_a_code_is_repeated_even_if_the_other_row_has_an_error(browser: ht
     assert codes_in(await browser.get((await finish(browser, page)).headers["Location"])) == ["cat"]
 
 
-@pytest.mark.parametrize(
-    ("last_row", "errors", "created"),
-    [("example.com/b,bee", "row 3.", ["ant", "bee"]), ("example.com/b,ANT", "row 2, row 3, row 4.", [])],
-)
-async def test_an_exact_copy_does_not_cause_an_error_in_the_first_row(
-    browser: httpx.AsyncClient, last_row: str, errors: str, created: list[str]
+async def test_a_repeated_row_with_a_code_has_one_message_and_is_skipped(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nexample.com/a,ant\nexample.com/a,ant")
+    assert "Create 1 link This row is skipped, because it repeats an earlier row: row 3 " in text_of(page)
+    assert "Same as row 2" in page.text and "aria-invalid" not in page.text and "remove_repeated" not in page.text
+    for _ in range(2):  # repeating the request does not change the numbers
+        result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
+        assert "1 link created 1 repeated row was skipped." in text_of(result)
+
+
+async def test_a_copy_does_not_get_a_code_that_two_different_rows_have(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code\nexample.com/a,ant\nexample.com/a,ant\nexample.com/b,ANT\nexample.com/c,cat")
+    assert "cannot be created yet: row 2, row 4." in text_of(page)
+    assert codes_in(await browser.get((await finish(browser, page)).headers["Location"])) == ["cat"]
+
+
+async def test_a_copy_in_a_later_part_is_not_reported_as_an_existing_link(browser: httpx.AsyncClient) -> None:
+    rows = "".join(f"example.com/{number},link-{number}\n" for number in range(PART_ROWS + 1))
+    page = await check(browser, f"url,code\n{rows}{rows}")
+    progress = await send(browser, TableForm(page.text).fields)
+    result = await browser.get((await send(browser, TableForm(progress.text).fields)).headers["Location"])
+    assert "1,001 links created 1,001 repeated rows were skipped." in text_of(result)
+
+
+async def test_a_preview_searches_for_repeated_rows_once(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    page = await check(browser, f"url,code\nexample.com/a,ant\nexample.com/a,ant\n{last_row}\nexample.com/c,cat")
-    assert f"cannot be created yet: {errors}" in text_of(page)
-    assert codes_in(await browser.get((await finish(browser, page)).headers["Location"])) == [*created, "cat"]
+    search = Mock(wraps=LinkTable.repeated_rows.func)
+    monkeypatch.setattr(LinkTable.repeated_rows, "func", search)
+    await check(browser, "url,code\nexample.com/a,my code\nexample.com/a,my code")
+    assert search.call_count == 1
 
 
 async def test_a_row_that_was_pasted_twice_is_marked(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,Foo\nexample.com/a,x\nexample.com/a,y\nexample.com/a,x")
-    assert "as an earlier row: row 4 " in text_of(page) and "Same as row 2" in text_of(page)
+    assert "would create another link: row 4 " in text_of(page) and "Same as row 2" in text_of(page)
     assert "No errors found" not in page.text
 
 
@@ -217,7 +235,8 @@ async def test_all_repeated_rows_are_left_out_with_one_button(browser: httpx.Asy
 async def test_repeated_rows_are_found_beyond_the_first_part(browser: httpx.AsyncClient) -> None:
     rows = [f"example.com/{number}," for number in range(PART_ROWS - 1)]
     page = await check(browser, "\n".join(["url,code", "example.com/,ant", *rows, "example.com/,ant", rows[0]]))
-    assert f"as an earlier row: row {PART_ROWS + 2:,}, row {PART_ROWS + 3:,} " in text_of(page)
+    assert f"an earlier row: row {PART_ROWS + 2:,} " in text_of(page)
+    assert f"another link: row {PART_ROWS + 3:,} " in text_of(page)
     page = await send(browser, TableForm(page.text).fields, remove_repeated="yes")
     assert "Create 1,000 links" in text_of(page) and "repeated row" not in text_of(page)
 

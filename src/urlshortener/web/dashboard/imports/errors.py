@@ -60,8 +60,7 @@ async def describe_errors(
     existing = {position for position, error in zip(taken, checked, strict=True) if isinstance(error, LinkExists)}
     conflicts = {position: saved[codes[position]] for position in taken if position not in existing}
     messages = {each: _messages(errors[each], cells, conflicts.get(each)) for each, cells in rows.items()}
-    excluded = await asyncio.to_thread(_rows_without_suggestion, table, errors) if codes else ()
-    wanted = [(each, code) for each, code in codes.items() if "code" in messages[each] and each not in excluded]
+    wanted = [(each, code) for each, code in codes.items() if "code" in messages[each]]
     candidates = await _find_candidates(links, principal, dict(wanted[:_MAX_SUGGESTIONS]), existing)
     suggested = await asyncio.to_thread(_choose_codes, candidates, table) if candidates else {}
     return RowErrors(messages, suggested, conflicts)
@@ -82,17 +81,6 @@ def find_repeated_codes(
         for position, row in new.items()
         if position not in errors and row.code and fold_case(row.code) in codes
     }
-
-
-def _rows_without_suggestion(table: LinkTable, errors: Mapping[int, InvalidRequest]) -> Collection[int]:
-    """Return the positions of exact copies, and of originals whose only error is RepeatedCode.
-
-    Suggesting another code for one of them would create the same link twice.
-    """
-    repeated = table.first_part().repeated_rows
-    first_numbers = set(repeated.values())
-    originals = {each for each in errors if table.numbers[each] in first_numbers}
-    return repeated.keys() | {each for each in originals if isinstance(errors[each], RepeatedCode)}
 
 
 async def _find_candidates(

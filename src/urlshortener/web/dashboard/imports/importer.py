@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import tzinfo
 from itertools import chain
 
-from urlshortener.errors import CodeTaken, InvalidRequest, LinkExists, RepeatedCode
+from urlshortener.errors import CodeTaken, InvalidRequest, LinkExists
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.service import LinkService
 from urlshortener.links.validation import NewLink
@@ -64,13 +64,10 @@ class Importer:
     async def check(self, table: LinkTable) -> Errors:
         """Return the errors of the rows, without creating a link."""
         rows, errors = await self._read_rows(table)
-        copies = await asyncio.to_thread(_find_copies, table, rows)
-        new = {position: row for position, row in rows.items() if position not in copies}
-        found = await self.links.check_many(self.principal, list(new.values()), self.own_hosts)
-        errors |= {position: error for position, error in zip(new, found, strict=True) if error is not None}
+        found = await self.links.check_many(self.principal, list(rows.values()), self.own_hosts)
+        errors |= {position: error for position, error in zip(rows, found, strict=True) if error is not None}
         errors |= await self.updates.find_existing(table, errors)
-        errors |= find_repeated_codes(table, new, errors)
-        errors |= {copy: errors.get(first, RepeatedCode(rows[copy].code or "")) for copy, first in copies.items()}
+        errors |= find_repeated_codes(table, rows, errors)
         taken = {each: error.taken for each, error in errors_to_correct(errors).items() if isinstance(error, CodeTaken)}
         links = await self.links.get_many(self.principal, list(taken.values()))
         return errors | {position: taken_code_error(links[code]) for position, code in taken.items() if code in links}
@@ -153,20 +150,11 @@ class Importer:
         return await asyncio.to_thread(find_replacements, urls.values(), saved)
 
     async def _read_rows(self, table: LinkTable) -> tuple[dict[int, NewLink], Errors]:
-        """Return the links of the valid rows by position, and the errors of the others."""
-        rows = await asyncio.to_thread(lambda: table.first_part().links(self.zone))
+        """Return the links of the valid rows by position, and the errors of the others. Copies are left out."""
+        all_rows, copies = await asyncio.to_thread(lambda: (table.first_part().links(self.zone), table.copies))
+        rows = {position: row for position, row in all_rows.items() if position not in copies}
         links = {position: row for position, row in rows.items() if isinstance(row, NewLink)}
         return links, {position: row for position, row in rows.items() if isinstance(row, InvalidRequest)}
-
-
-def _find_copies(table: LinkTable, rows: Mapping[int, NewLink]) -> Mapping[int, int]:
-    """Map the position of each repeated row with a code to that of its first occurrence.
-
-    A copy must not cause an error in the first row. Otherwise, skipping the errors would create no link for this code.
-    """
-    part = table.first_part()
-    positions = {number: position for position, number in enumerate(part.numbers)}
-    return {copy: positions[first] for copy, first in part.repeated_rows.items() if copy in rows and rows[copy].code}
 
 
 def errors_to_correct(errors: Errors) -> Errors:

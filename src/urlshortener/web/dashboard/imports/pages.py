@@ -166,19 +166,23 @@ async def _submit_part(
     With `only_valid`, rows with errors are shown at the end, except those whose checksum is in `checksums_to_skip`.
     """
     pending = state.pending_rows(table)
-    part, later = pending[:PART_ROWS], pending[PART_ROWS:]
-    errors = await importer.create(table.only(part), state, only_valid=only_valid)
+    errors = await importer.create(table.only(pending[:PART_ROWS]), state, only_valid=only_valid)
     invalid = errors_to_correct(errors)
     has_links = await importer.has_created_links(state)
     if invalid and not only_valid:
         findings = await importer.inspect(table, state, errors)
         return await show_preview(table, state, findings, nothing_created=not has_links)
-    done, existing = state.done + len(part), state.existing + len(errors) - len(invalid)
+    # Remove the copies now. In a later part, they would look like links that existed before the import.
+    copies = await asyncio.to_thread(lambda: table.copies)
+    later = [position for position in pending[PART_ROWS:] if position not in copies]
+    done, existing = state.done + len(pending) - len(later), state.existing + len(errors) - len(invalid)
     has_result = has_links or existing  # otherwise, skipping the errors would leave nothing to show
     to_correct = sorted(each for each in invalid if not has_result or table.checksum(each) not in checksums_to_skip)
-    failed = [*range(len(pending), len(table.rows)), *to_correct]
+    failed = [each for each in range(len(pending), len(table.rows)) if each not in copies] + to_correct
     skipped = sorted(table.numbers[each] for each in invalid.keys() - to_correct)
-    state = dataclasses.replace(state, existing=existing, skipped=state.skipped + len(skipped))
+    state = dataclasses.replace(
+        state, existing=existing, skipped=state.skipped + len(skipped), copies=state.copies + len(copies)
+    )
     if any(any(table.rows[position]) for position in later):
         rest = await asyncio.to_thread(table.only, [*later, *failed])
         state = dataclasses.replace(state, done=done, failed=len(failed))
@@ -189,7 +193,7 @@ async def _submit_part(
     if has_links:  # keep the id, so that the result also lists the links that were created so far
         state = dataclasses.replace(state, done=done, failed=0)
     else:
-        state = ImportState(existing=existing, skipped=state.skipped)
+        state = ImportState(existing=existing, skipped=state.skipped, copies=state.copies)
     # `check` cannot detect KeyReused or Gone, so keep those errors.
     errors = {
         position: invalid[old_position]

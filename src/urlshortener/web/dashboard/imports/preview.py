@@ -40,7 +40,7 @@ async def show_preview(
     and `undo_url` opens a page that can undo it. `nothing_created` means that the user has tried to create the links,
     but none were created. `replaced` means that UTM values have just been replaced.
     """
-    count = await asyncio.to_thread(sum, map(any, table.rows))
+    count = await asyncio.to_thread(lambda: sum(map(any, table.rows)) - len(table.copies))
     # In other tables, a code may be taken by accident. So a row with a new target is also shown as an error.
     expects_targets = not nothing_created and _is_about_existing_links(table, findings)
     retargeted = findings.updates.keys() - findings.existing.keys() if expects_targets else set()
@@ -49,7 +49,9 @@ async def show_preview(
         table=table.first_part().with_left_out_cells(),
         rest=await asyncio.to_thread(table.pack, PART_ROWS) if len(table.rows) > PART_ROWS else "",
         row_numbers=table.numbers,
-        repeated=await asyncio.to_thread(lambda: table.repeated_rows),
+        repeated=table.repeated_rows,
+        copies=sorted(table.copies),
+        repeated_without_code=_repeated_without_code(table, findings),
         filled_columns=await asyncio.to_thread(lambda: table.with_left_out_cells().filled_columns),
         count=count,
         new_count=count - len(findings.existing) - len(retargeted),
@@ -78,18 +80,25 @@ async def show_preview(
     )
 
 
+def _repeated_without_code(table: LinkTable, findings: Findings) -> Sequence[int]:
+    """Return the positions of repeated rows that would get a second link, unless they have another message."""
+    return sorted(table.repeated_rows.keys() - {*table.copies, *findings.errors.messages, *findings.duplicates})
+
+
 def _rows_with_spaces(table: LinkTable, findings: Findings) -> Sequence[int]:
     """Return the positions of new rows in the first part whose URL is valid, but contains a space."""
     place = table.columns.index("url")
-    ignored = {*findings.existing, *(each for each, messages in findings.errors.messages.items() if "url" in messages)}
+    invalid = (position for position, messages in findings.errors.messages.items() if "url" in messages)
+    ignored = {*findings.existing, *table.repeated_rows, *invalid}
     urls = enumerate(row[place] for row in table.rows[:PART_ROWS])
     return [position for position, url in urls if position not in ignored and has_space(url)]
 
 
 def _is_about_existing_links(table: LinkTable, findings: Findings) -> bool:
     """Whether most rows of the first part, and at least two, have the code of an existing link."""
+    rows = {position for position, row in enumerate(table.rows[:PART_ROWS]) if any(row)} - table.copies
     count = len({*findings.existing, *findings.updates})
-    return count > max(1, sum(map(any, table.rows[:PART_ROWS])) / 2)
+    return count > max(1, len(rows) / 2)
 
 
 def _update_preview(found: Mapping[int, Update]) -> Mapping[str, Any]:

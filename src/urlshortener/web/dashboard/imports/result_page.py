@@ -78,6 +78,7 @@ class ImportResultPage:
             total=total,
             existing=state.existing,
             skipped=state.skipped,
+            copies=state.copies,
             skipped_rows=_skipped_rows(request),
             origin=origin,
             address=request.url.path,

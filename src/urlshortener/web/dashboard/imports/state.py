@@ -11,7 +11,7 @@ from urlshortener.links.link import Link
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.imports.table import LinkTable
 
-_ID = re.compile("[0-9a-f]{16}((-[0-9]{1,6}){2,4})?")
+_ID = re.compile("[0-9a-f]{16}((-[0-9]{1,6}){2,5})?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +23,7 @@ class ImportState:
     failed: int = 0  # how many of them had errors; they have been moved to the end of the table
     existing: int = 0  # the number of submitted rows whose link already existed
     skipped: int = 0  # the number of rows with errors that the user has skipped
+    copies: int = 0  # the number of rows that were skipped because they repeat an earlier row
 
     @classmethod
     def parse(cls, text: str) -> "ImportState":
@@ -34,8 +35,8 @@ class ImportState:
 
     def __str__(self) -> str:
         """Return the shortest form, so that the previous version can usually read it during an upgrade."""
-        counts = self.done, self.failed, self.existing, self.skipped
-        length = 4 if self.skipped else 3 if self.existing else 2 if self.done else 0
+        counts = self.done, self.failed, self.existing, self.skipped, self.copies
+        length = 5 if self.copies else 4 if self.skipped else 3 if self.existing else 2 if self.done else 0
         return "-".join([self.id, *map(str, counts[:length])])
 
     def pending_rows(self, table: LinkTable) -> range:

@@ -8,9 +8,10 @@ import itertools
 import re
 import zlib
 from collections import defaultdict
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
+from functools import cached_property
 from typing import Annotated
 
 import msgspec
@@ -53,7 +54,7 @@ class _PackedRows(msgspec.Struct):
     unused: Annotated[list[list[str]], msgspec.Meta(max_length=MAX_COLUMNS)] = []  # as in LinkTable
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class LinkTable:
     """The rows of a table. Every row has a cell for each column."""
 
@@ -189,7 +190,7 @@ class LinkTable:
         campaigns = set(map(str.lower, cells.get("utm_campaign", ())))
         return campaigns.pop() if len(campaigns) == 1 and not any(cells.get("tags", ())) else ""
 
-    @property
+    @cached_property
     def repeated_rows(self) -> Mapping[int, int]:
         """Maps the position of each repeated row to the number of its first occurrence. All columns are compared."""
         first_numbers: dict[tuple[str, ...], int] = {}
@@ -199,6 +200,14 @@ class LinkTable:
             if any(row) and first != number:
                 repeated[position] = first
         return repeated
+
+    @cached_property
+    def copies(self) -> Set[int]:
+        """The positions of the repeated rows that have a code. They are skipped, because a code has only one link."""
+        if "code" not in self.columns:
+            return set()
+        place = self.columns.index("code")
+        return {position for position in self.repeated_rows if self.rows[position][place].strip()}
 
     def without(self, positions: Container[int]) -> "LinkTable":
         """Return a table without these rows. The others keep their numbers."""

@@ -66,7 +66,9 @@ class LinkUpdates:
         intended target would be unclear. Deleted links are ignored.
         """
         checked = await self._check(table, errors)
-        uses = await asyncio.to_thread(lambda: Counter(table.folded_codes)) if checked else Counter()
+        uses = (
+            await asyncio.to_thread(lambda: Counter(table.without(table.copies).folded_codes)) if checked else Counter()
+        )
         rows: dict[str, tuple[int, NewLink, bool]] = {}
         for position, row, error in checked:
             if isinstance(error, LinkExists):
