@@ -264,3 +264,9 @@ async def test_a_space_is_pointed_out_unless_the_url_has_an_error(
     browser: httpx.AsyncClient, row: str, *, is_marked: bool
 ) -> None:
     assert ("may be a typo: row 2" in text_of(await check(browser, f"url,code\n{row}"))) == is_marked
+
+
+async def test_a_space_is_pointed_out_beyond_the_first_part(browser: httpx.AsyncClient) -> None:
+    rows = [f"example.com/{number}" for number in range(PART_ROWS)]
+    page = await check(browser, "\n".join(["url", *rows, "example.com/garden chair"]))
+    assert "may be a typo: row 1,002 " in text_of(page)

@@ -62,7 +62,7 @@ async def show_preview(
         conflicts=findings.errors.conflicts,
         existing=findings.existing,
         duplicates=findings.duplicates,
-        with_spaces=_rows_with_spaces(table, findings),
+        with_spaces=await asyncio.to_thread(_rows_with_spaces, table, findings),
         replaced=replaced,
         replacements=findings.replacements,
         replacements_field=format_replacements(findings.replacements),
@@ -86,11 +86,11 @@ def _repeated_without_code(table: LinkTable, findings: Findings) -> Sequence[int
 
 
 def _rows_with_spaces(table: LinkTable, findings: Findings) -> Sequence[int]:
-    """Return the positions of new rows in the first part whose URL is valid, but contains a space."""
+    """Return the positions of all rows whose URL contains a space, unless it is known to be invalid or not new."""
     place = table.columns.index("url")
     invalid = (position for position, messages in findings.errors.messages.items() if "url" in messages)
     ignored = {*findings.existing, *table.repeated_rows, *invalid}
-    urls = enumerate(row[place] for row in table.rows[:PART_ROWS])
+    urls = enumerate(row[place] for row in table.rows)
     return [position for position, url in urls if position not in ignored and has_space(url)]
 
 
