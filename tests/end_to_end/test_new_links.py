@@ -391,7 +391,7 @@ def test_utm_values_of_an_import_are_replaced_as_soon_as_the_box_is_ticked(chrom
         page.goto(f"{pages_of(system)}/ui/import")
         page.get_by_label("Copy the cells").fill("url,utm_source\nexample.com/tick-a,Fax\nexample.com/tick-b,fax")
         page.get_by_role("button", name="Preview the import").click()
-        page.get_by_label("Replace these values").click()
+        page.get_by_label("Replace this value").click()
         expect(page.get_by_text("The UTM values were replaced")).to_be_in_viewport()
         expect(page.get_by_label("Campaign source, row 2")).to_have_value("fax")
         page.get_by_role("button", name="Create 2 links").click()

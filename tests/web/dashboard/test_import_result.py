@@ -116,3 +116,28 @@ async def test_a_row_with_invalid_data_does_not_end_a_deletion_early(
     for _ in range(2):
         page = await browser.post(address, data=hidden_fields(page), follow_redirects=True)
     assert "Deleted 3 links." in text_of(page)
+
+
+@pytest.mark.parametrize(
+    ("count", "texts"),
+    [
+        (1, ("This row would create", "The URL in this row", "This row repeats", "This row is skipped")),
+        (2, ("These rows would create", "The URLs in these rows", "These rows repeat", "These rows are skipped")),
+    ],
+)
+async def test_the_warnings_agree_with_the_number_of_rows(
+    browser: httpx.AsyncClient, count: int, texts: tuple[str, ...]
+) -> None:
+    await shorten(browser, "https://example.com/old")
+    repeated = "example.com/a,\nexample.com/b,bee\n"
+    rows = (f"example.com/old,\nexample.com/a {number},\n{repeated}" for number in range(count))
+    page = await check(browser, f"url,code\n{repeated}{''.join(rows)}")
+    assert [text for text in texts if text not in text_of(page)] == []
+
+
+async def test_the_result_of_one_row_uses_the_singular(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url\nexample.com/a")
+    assert "Add tags to the new link " in text_of(page)
+    address = (await send(browser, TableForm(page.text).fields)).headers["Location"]
+    assert "Delete this link…" in text_of(await browser.get(address))
+    assert "This short link will stop working." in text_of(await browser.post(address, data={}))

@@ -211,7 +211,7 @@ async def test_a_copy_in_a_later_part_is_not_reported_as_an_existing_link(browse
 async def test_a_preview_searches_for_repeated_rows_once(
     browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    search = Mock(wraps=LinkTable.repeated_rows.func)
+    search = Mock(wraps=vars(LinkTable)["repeated_rows"].func)
     monkeypatch.setattr(LinkTable.repeated_rows, "func", search)
     await check(browser, "url,code\nexample.com/a,my code\nexample.com/a,my code")
     assert search.call_count == 1
@@ -251,7 +251,7 @@ async def test_no_code_is_suggested_for_thousands_of_accents(browser: httpx.Asyn
 async def test_a_space_in_a_url_is_pointed_out_but_accepted(browser: httpx.AsyncClient) -> None:
     rows = [f"example.com/{number}" for number in range(150)]
     page = await check(browser, "\n".join(["url", *rows, "example.com/garden chair"]))
-    assert "contain a space, which may be a typo: row 152 " in text_of(page)
+    assert "contains a space, which may be a typo: row 152 " in text_of(page)
     assert 'id="url-150"' in page.text and "No errors found" not in page.text
     assert (await create(browser, TableForm(page.text).fields))[-1]["url"] == "https://example.com/garden%20chair"
 

@@ -226,7 +226,7 @@ async def test_the_import_is_not_finished_until_the_new_links_are_created(browse
     for code in ("ant", "bee"):
         await shorten(browser, OLD, code=code)
     page = await check(browser, table_of(NEW, ["ant", "bee", "cat"]))
-    assert "After the update, you can create the new links." in text_of(page)
+    assert "After the update, you can create the new link." in text_of(page)
     page = await update(browser, page)
     assert "Create 1 link 2 links were updated. The import is not finished yet." in text_of(page)
     assert [row["code"] for row in await create(browser, TableForm(page.text).fields)] == ["cat"]

@@ -43,7 +43,7 @@ async def test_the_import_ends_when_the_last_title_is_updated(browser: httpx.Asy
     assert "<h1>Update 1 existing link</h1>" in page.text
     page = await update(browser, page)
     assert "Import finished 1 link was updated." in text_of(page) and 'action="/ui/import"' not in page.text
-    assert "Corrected" in text_of(await browser.get(follow(page, "Show the changed links")))
+    assert "Corrected" in text_of(await browser.get(follow(page, "Show the changed link")))
 
 
 async def test_updating_titles_twice_does_not_look_like_a_failure(browser: httpx.AsyncClient) -> None:

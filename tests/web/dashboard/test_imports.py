@@ -118,7 +118,7 @@ async def test_a_table_with_only_existing_links_has_nothing_to_create(browser: h
 async def test_rows_without_a_code_can_be_left_out_if_their_target_has_a_link(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/a", code="ant")
     page = await check(browser, "url,code\nexample.com/b,\nEXAMPLE.com/a,\nexample.com/a,other")
-    assert "already have a short link: row 3" in text_of(page)
+    assert "already has a short link: row 3" in text_of(page)
     assert text_of(page).count("Same target as /ant") == 1
     [positions] = re.findall('name="remove" value="([^"]*)"', page.text)
     page = await send(browser, TableForm(page.text).fields, remove=positions)
@@ -160,7 +160,7 @@ async def test_rows_with_errors_can_be_left_out_and_corrected_later(browser: htt
     page = await check(browser, "url,code\nno address,dog\nhttps://example.com/,cat")
     assert "Skip rows with errors and create 1 link" in text_of(page)
     rest = await send(browser, TableForm(page.text).fields, valid="yes")
-    assert "Remaining links 1 link has been created so far." in text_of(rest)
+    assert "Remaining link 1 link has been created so far." in text_of(rest)
     [created] = re.findall('href="(/ui/import/[^"]*)" target="_blank"', rest.text)  # the other rows must stay open
     assert codes_in(await browser.get(created)) == ["cat"]
     assert ("code", "cat") not in TableForm(rest.text).fields
@@ -258,7 +258,7 @@ async def test_the_links_of_an_import_are_not_duplicates_of_their_own_rows(brows
     page = await check(browser, "url\nexample.com/a\nno address")
     await finish(browser, page)
     again = await send(browser, corrected(page, "no address", "example.com/a"), check="yes")
-    assert "already have a short link: row 3 " in text_of(again)
+    assert "already has a short link: row 3 " in text_of(again)
 
 
 async def edit_as_text(browser: httpx.AsyncClient, fields: Fields) -> Fields:

@@ -12,7 +12,7 @@ from urlshortener.errors import NotFound
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
-from urlshortener.messages import Message
+from urlshortener.messages import Message, plural
 from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_rows
@@ -114,8 +114,16 @@ class ImportResultPage:
         action = translate(Message("Delete %(links)s"), links=count_links(total))
         consequences = (
             Message("This deletes only the links that this import created."),
-            Message("These short links will stop working. You can restore them later."),
-            Message("Their names stay reserved, so new links cannot use them."),
+            plural(
+                "This short link will stop working. You can restore it later.",
+                "These short links will stop working. You can restore them later.",
+                total,
+            ),
+            plural(
+                "Its name stays reserved, so new links cannot use it.",
+                "Their names stay reserved, so new links cannot use them.",
+                total,
+            ),
         )
         question = translate(Message("%(action)s?"), action=action)
         return await ask_to_confirm(request.url.path, {}, question, " ".join(map(translate, consequences)), action)
