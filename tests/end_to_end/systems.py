@@ -6,6 +6,7 @@ import sys
 import urllib.error
 import urllib.request
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 from tests.local_servers.ports import free_port
 from tests.local_servers.postgresql import Postgresql
@@ -16,6 +17,7 @@ from tests.local_servers.server import Server
 VISITOR_SECRET = "the-same-on-every-replica"
 API_KEY = "the-key-of-the-journeys"
 WITH_KEY = {"X-Api-Key": API_KEY}
+THIS_VERSION = {"PYTHONPATH": str(Path(__file__).parents[2] / "src")}  # the environment may belong to another checkout
 
 
 class Process(Server):
@@ -38,7 +40,8 @@ class Process(Server):
         return [sys.executable, "-m", "urlshortener", self._what]
 
     def _environment(self) -> Mapping[str, str]:
-        return {"DATA_DIR": str(self.folder / "data"), "STOP_TIMEOUT": "15s", "ADMIN_TOKEN": API_KEY, **self._settings}
+        defaults = {"DATA_DIR": str(self.folder / "data"), "STOP_TIMEOUT": "15s", "ADMIN_TOKEN": API_KEY}
+        return {**THIS_VERSION, **defaults, **self._settings}
 
     def ask(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run another `urlshortener` command with the settings of this process."""

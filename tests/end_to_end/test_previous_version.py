@@ -14,7 +14,7 @@ import httpx
 import pytest
 
 from tests.end_to_end.client import create_link, follow_links, wait_for_counts
-from tests.end_to_end.systems import WITH_KEY, Process, System, all_in_one, migrate, settings_of
+from tests.end_to_end.systems import THIS_VERSION, WITH_KEY, Process, System, all_in_one, migrate, settings_of
 from tests.local_servers.ports import free_port
 from tests.local_servers.postgresql import Postgresql
 from tests.local_servers.rabbitmq import Rabbitmq
@@ -23,7 +23,6 @@ from tests.local_servers.waiting import wait_until
 
 _ROOT = Path(__file__).parents[2]
 _COMMIT = os.environ.get("PREVIOUS_COMMIT", "a8e81ae")
-_THIS_VERSION = {"PYTHONPATH": str(_ROOT / "src")}
 
 
 @pytest.fixture(scope="module")
@@ -86,14 +85,14 @@ async def test_sqlite_data_survives_an_upgrade_and_a_rollback(previous_version: 
     with closing(all_in_one()) as system:
         [process] = system.processes
         codes = set()
-        for starts, version in enumerate([previous_version, _THIS_VERSION, previous_version, _THIS_VERSION], 1):
+        for starts, version in enumerate([previous_version, THIS_VERSION, previous_version, THIS_VERSION], 1):
             process.change_settings(**version)
             process.start()
             codes.add(_create_once(system))
             [code] = codes
             follow_links(system, [code] * 100)
             await _assert_count(system, code, 100 * starts)
-            if version is _THIS_VERSION:
+            if version is THIS_VERSION:
                 assert _clicks_in_graph(system, code) == 100 * starts
             process.stop()
 

@@ -55,7 +55,8 @@ class _Installed(Process):
     start_seconds = 200.0  # it may download the dependencies
 
     def __init__(self, *program: str) -> None:
-        super().__init__("run", os.environ)  # uv reads the address of the package registry from the environment
+        # uv reads the address of the package registry from the environment. The code must come only from the wheel.
+        super().__init__("run", {**os.environ, "PYTHONPATH": ""})
         self._run_wheel = [*program, "run"]
 
     def _command(self) -> Sequence[str]:
