@@ -223,11 +223,11 @@ async def test_a_row_that_was_pasted_twice_is_marked(browser: httpx.AsyncClient)
     assert "No errors found" not in page.text
 
 
-async def test_all_repeated_rows_are_left_out_with_one_button(browser: httpx.AsyncClient) -> None:
+async def test_all_repeated_rows_without_a_code_are_left_out_with_one_button(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code" + "\nexample.com/a,ant\nexample.com/b," * 3 + "\nexample.com/c,")
-    assert "Leave out 4 repeated rows" in text_of(page)
+    assert "Leave out 2 repeated rows" in text_of(page)
     page = await send(browser, TableForm(page.text).fields, remove_repeated="yes")
-    assert "No errors found" in text_of(page) and "repeated row" not in text_of(page)
+    assert "These rows are skipped" in text_of(page) and "repeated row" not in text_of(page)
     result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
     assert re.findall(r"\(row (\d)\)", text_of(result)) == ["2", "3", "8"]
 

@@ -96,7 +96,10 @@ async def _submit_checked(
     if "replace" in texts:
         table = await asyncio.to_thread(apply_replacements, table, texts["replace"])
     state = ImportState.parse(_decode(texts["id"]))
-    wants_preview = table.is_reassigned or bool(texts.keys() & _PREVIEW_FIELDS)
+    # If a row is edited or left out, its copy is no longer skipped. The user must see this before anything is saved.
+    checksum = _decode(texts.get("copies", b""))
+    has_other_copies = bool(checksum) and checksum != await asyncio.to_thread(lambda: table.copies_checksum)
+    wants_preview = table.is_reassigned or has_other_copies or bool(texts.keys() & _PREVIEW_FIELDS)
     has_cells_to_show = (table.unused or table.left_out) and (wants_preview or "back" in texts)
     if not (state.done or state.existing or has_cells_to_show or any(map(any, table.rows))):
         raise InvalidBody(Message("The table is empty."))
@@ -107,10 +110,12 @@ async def _submit_checked(
         if "remove" in texts:
             table = await importer.without_duplicates(table, _words(texts["remove"]))
         if "remove_repeated" in texts:
-            table = await asyncio.to_thread(lambda: table.without(table.repeated_rows))
+            table = await asyncio.to_thread(lambda: table.without(table.repeated_rows.keys() - table.copies))
         if wants_preview:
             findings = await importer.inspect(table, state, await importer.check(table))
-            return await show_preview(table, state, findings, replaced="replace" in texts)
+            return await show_preview(
+                table, state, findings, replaced="replace" in texts, has_other_copies=has_other_copies
+            )
         if "update" in texts:
             return await _update_links(importer, table, state, _words(texts["update"]))
         checksums_to_skip = _words(texts.get("finish", b""))

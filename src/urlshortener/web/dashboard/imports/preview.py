@@ -33,17 +33,21 @@ async def show_preview(
     undo_url: str = "",
     nothing_created: bool = False,
     replaced: bool = False,
+    has_other_copies: bool = False,
 ) -> Response:
     """Show the first part of a table.
 
     `problem` says why the table could not be checked. `updated` is the result of the update that has just been saved,
     and `undo_url` opens a page that can undo it. `nothing_created` means that the user has tried to create the links,
-    but none were created. `replaced` means that UTM values have just been replaced.
+    but none were created. `replaced` means that UTM values have just been replaced. `has_other_copies` means that
+    the user's changes have affected which rows are skipped as copies.
     """
     count = await asyncio.to_thread(lambda: sum(map(any, table.rows)) - len(table.copies))
-    # In other tables, a code may be taken by accident. So a row with a new target is also shown as an error.
-    expects_targets = not nothing_created and _is_about_existing_links(table, findings)
-    retargeted = findings.updates.keys() - findings.existing.keys() if expects_targets else set()
+    # In a table of new links, a code may be taken by accident. So a row with a new target is also shown as an error.
+    expects_targets = not (nothing_created or findings.created) and _is_about_existing_links(table, findings)
+    retargeted = {
+        position for position, (_, change) in findings.updates.items() if expects_targets and "target" in change.values
+    }
     return await render(
         "import_table.html",
         table=table.first_part().with_left_out_cells(),
@@ -51,6 +55,8 @@ async def show_preview(
         row_numbers=table.numbers,
         repeated=table.repeated_rows,
         copies=sorted(table.copies),
+        copies_checksum=table.copies_checksum,
+        has_other_copies=has_other_copies,
         repeated_without_code=_repeated_without_code(table, findings),
         filled_columns=await asyncio.to_thread(lambda: table.with_left_out_cells().filled_columns),
         count=count,
@@ -110,6 +116,7 @@ def _update_preview(found: Mapping[int, Update]) -> Mapping[str, Any]:
         "updates": updates,
         "all_updates": found,
         "changed_fields": Counter(name for new in values.values() for name in new),
+        "removed_tags": sorted({tag for update in updates.values() for tag in update.removed_tags}),
         "url_changes": {position: describe_url_change(*pair) for position, pair in urls.items()},
         "removed_parts": sorted({part for pair in urls.values() for part in removed_parts(*pair)}),
     }

@@ -209,6 +209,12 @@ class LinkTable:
         place = self.columns.index("code")
         return {position for position in self.repeated_rows if self.rows[position][place].strip()}
 
+    @property
+    def copies_checksum(self) -> str:
+        """Identifies the rows in `copies` by their numbers."""
+        numbers = sorted(self.numbers[position] for position in self.copies)
+        return f"{zlib.crc32(str(numbers).encode()):x}"
+
     def without(self, positions: Container[int]) -> "LinkTable":
         """Return a table without these rows. The others keep their numbers."""
         return self.only([position for position in range(len(self.rows)) if position not in positions])

@@ -1,6 +1,7 @@
 """Updates the targets, titles and tags of existing links from a table that is imported again."""
 
 import asyncio
+import json
 import zlib
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -12,7 +13,7 @@ from urlshortener.link_key import fold_case
 from urlshortener.links.link import NO_CHANGE, Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.service import LinkService
-from urlshortener.links.tags import normalise_tags, split_tags
+from urlshortener.links.tags import MAX_TAGS, normalise_tags, split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.imports.table import LinkTable
@@ -29,9 +30,14 @@ class Update(NamedTuple):
 
     @property
     def preview_key(self) -> str:
-        """Identifies the version of the link and the new target that the user has seen. It contains no spaces."""
-        target = self.change.values.get("target", "")
-        return f"{self.link.id.hex}:{self.link.version}:{zlib.crc32(target.encode()):x}"
+        """Identifies the version of the link and the new values that the user has seen. It contains no spaces."""
+        values = self.change.values
+        seen = values.get("target"), _without_line_breaks(values.get("title", "")), values.get("tags")
+        return f"{self.link.id.hex}:{self.link.version}:{zlib.crc32(json.dumps(seen).encode()):x}"
+
+    @property
+    def removed_tags(self) -> Collection[str]:
+        return {*self.link.tags} - {*self.change.values.get("tags", self.link.tags)}
 
 
 class UpdateResult(NamedTuple):
@@ -60,7 +66,7 @@ class LinkUpdates:
         return {position: error for position, _, error in checked if isinstance(error, LinkExists)}
 
     async def find(self, table: LinkTable, errors: Mapping[int, InvalidRequest]) -> Mapping[int, Update]:
-        """Return the updates by the position of their row, in order. Of several rows for a link, the first one counts.
+        """Return the updates by the position of their row, in order. If a link has several rows, the first is used.
 
         A new target needs exactly the code of a link. This code must be in no other row of `table`, because the
         intended target would be unclear. Deleted links are ignored.
@@ -72,12 +78,15 @@ class LinkUpdates:
         rows: dict[str, tuple[int, NewLink, bool]] = {}
         for position, row, error in checked:
             if isinstance(error, LinkExists):
-                rows.setdefault(error.taken, (position, row, False))
+                if row.tags or (row.title or "").strip():
+                    rows.setdefault(error.taken, (position, row, False))
             elif isinstance(error, CodeTaken) and error.taken == row.code and uses[fold_case(error.taken)] == 1:
                 rows[error.taken] = position, row, True
         saved = await self._links.get_many(self._principal, list(rows)) if rows else {}
         updates = {
-            position: Update(saved[code], _differences(saved[code], row, has_new_target=has_new_target))
+            position: Update(
+                saved[code], _differences(saved[code], row, table.added_tags, has_new_target=has_new_target)
+            )
             for code, (position, row, has_new_target) in rows.items()
             if code in saved and not saved[code].is_deleted
         }
@@ -104,13 +113,17 @@ class LinkUpdates:
         return list(zip(rows, rows.values(), errors, strict=True))
 
 
-def _differences(link: Link, row: NewLink, *, has_new_target: bool) -> Change:
-    """Return the values of a valid row that differ from those of its link. Empty cells are ignored."""
+def _differences(link: Link, row: NewLink, added_tags: str, *, has_new_target: bool) -> Change:
+    """Return the values of a valid row that differ from those of its link. Empty cells are ignored.
+
+    The link keeps those of `added_tags` that it has, because an earlier import of the table may have added them.
+    """
     values: dict[str, Any] = {"target": row.url} if has_new_target else {}
     title = (row.title or "").strip()
     if title and _without_line_breaks(title) != _without_line_breaks(link.title or ""):
         values["title"] = title
-    tags = normalise_tags(row.tags or ())
+    kept = sorted({*link.tags} & {*split_tags(added_tags.lower())})
+    tags = normalise_tags([*row.tags, *kept][:MAX_TAGS]) if row.tags else ()
     if tags and {*tags} != {*split_tags(",".join(link.tags))}:  # a saved tag may contain a Japanese comma
         values["tags"] = tags
     return Change(**values)

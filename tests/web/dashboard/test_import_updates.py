@@ -1,0 +1,71 @@
+"""An import changes existing links only as its preview has shown."""
+
+import httpx
+
+from tests.web.conftest import Links
+from tests.web.dashboard.imports import TableForm, check, corrected, send, update
+from tests.web.dashboard.pages import shorten, text_of
+from urlshortener.principal import ADMIN
+from urlshortener.web.dashboard.imports.table import PART_ROWS
+
+OLD, NEW = "https://example.com/old", "https://example.com/new"
+
+
+async def test_tags_from_a_column_that_was_assigned_after_the_preview_are_not_saved(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await shorten(browser, OLD, code="ant", tags="keep")
+    page = await check(browser, f"url,code,title,Team\n{OLD},ant,Ant,sales")
+    page = await update(browser, page, [*TableForm(page.text).fields, ("column-0", "tags")])
+    assert (await links.service.get(ADMIN, "ant")).tags == ("keep",)
+    assert "This tag will be removed: keep" in text_of(page)
+    await update(browser, page)
+    assert (await links.service.get(ADMIN, "ant")).tags == ("sales",)
+
+
+async def test_the_copy_of_a_changed_row_is_shown_before_it_is_saved(browser: httpx.AsyncClient, links: Links) -> None:
+    for code in ("ant", "bee"):
+        await shorten(browser, OLD, code=code)
+    page = await check(browser, f"url,code\n{NEW},ant\n{NEW},bee\n{NEW},ant")
+    page = await update(browser, page, [*TableForm(page.text).fields, ("leave_out", "0")])
+    assert "Your changes affect repeated rows." in text_of(page)
+    assert (await links.service.get(ADMIN, "ant")).target == OLD
+    assert "2 links were updated." in text_of(await update(browser, page))
+
+
+async def test_taken_codes_at_the_end_of_a_long_import_remain_errors(browser: httpx.AsyncClient) -> None:
+    for code in ("ant", "bee"):
+        await shorten(browser, OLD, code=code)
+    rows = "".join(f"{NEW}/{number},\n" for number in range(PART_ROWS))
+    page = await check(browser, f"url,code\n{NEW},ant\n{NEW},bee\n{rows}")
+    page = await send(browser, TableForm(page.text).fields, valid="yes")
+    page = await send(browser, TableForm(page.text).fields)
+    assert "2 links cannot be created yet" in text_of(page) and "Skip rows with errors and finish" in text_of(page)
+
+
+async def test_a_link_keeps_a_tag_that_is_added_to_all_rows(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, OLD, code="ant", tags="mail, spring")
+    page = await send(browser, [("table", f"url,code,tags\n{OLD},ant,mail")], added_tags="Spring")
+    assert 'name="update"' not in page.text
+    await update(browser, await send(browser, corrected(page, "mail", "post"), check="yes"))
+    assert {*(await links.service.get(ADMIN, "ant")).tags} == {"post", "spring"}
+
+
+async def test_a_new_title_does_not_hide_an_error_in_its_row(browser: httpx.AsyncClient) -> None:
+    for code in ("ant", "bee"):
+        await shorten(browser, OLD, code=code)
+    page = await check(browser, f"url,code,title,expires_at\n{OLD},ant,Ant,soon\n{OLD},bee,Bee,")
+    assert "1 link cannot be created yet" in text_of(page)
+
+
+async def test_a_row_without_values_does_not_hide_a_later_row(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, OLD, code="ant")
+    await update(browser, await check(browser, f"url,code,title\n{OLD},ant,\n{OLD},ant,Ant"))
+    assert (await links.service.get(ADMIN, "ant")).title == "Ant"
+
+
+async def test_leaving_out_repeated_rows_does_not_count_those_that_are_skipped(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, f"url,code\n{OLD},ant\n{OLD},ant\n{NEW},\n{NEW},")
+    assert "Leave out 1 repeated row" in text_of(page)
+    text = text_of(await send(browser, TableForm(page.text).fields, remove_repeated="yes"))
+    assert "This row is skipped" in text and "would create another link" not in text
