@@ -1,4 +1,4 @@
-"""The result of a request for a new link. It can be a link that already existed."""
+"""The result of a request for a new link. The link may have existed before."""
 
 import dataclasses
 from dataclasses import dataclass

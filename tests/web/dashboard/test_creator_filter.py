@@ -25,7 +25,13 @@ async def test_the_filter_for_the_creator_suggests_only_the_name_of_the_reader(
 
 @pytest.mark.parametrize(
     ("typed", "name"),
-    [("Shop ", "key Shop"), ("key Shop@EU", "key Shop@EU"), ("Ana@example.org", ANA), ("user ana", "user ana")],
+    [
+        ("Shop ", "key Shop"),
+        ("key Shop@EU", "key Shop@EU"),
+        ("Ana@example.org", ANA),
+        ("User ana", "user ana"),
+        ("Key Shop", "key Shop"),
+    ],
 )
 async def test_a_typed_creator_is_completed(browser: httpx.AsyncClient, links: Links, typed: str, name: str) -> None:
     await shorten(browser, "https://example.com/", code="other")

@@ -181,10 +181,11 @@ async def test_the_links_of_a_key_and_its_earlier_keys_are_listed_exported_and_c
         creator = Principal(key.principal_name, Role.EDITOR)
         await links.service.create(creator, NewLink("https://example.com/", name), OwnHosts((), ()))
     await keys.revoke(ADMIN, ids["two"])
-    query = "created_by=key+three&earlier_keys=yes"
+    query = "created_by=key+three&earlier_keys=key+three"
     assert f'href="/ui?{html.escape(query)}" aria-label="Links: three"' in (await browser.get("/ui/keys")).text
     expected = {"one", "two", "three"}
-    assert {*await found(browser, created_by="key three", earlier_keys="yes")} == expected
+    assert {*await found(browser, created_by="key three", earlier_keys="key three")} == expected
+    assert len(await found(browser, created_by="key two", earlier_keys="key three")) == 1  # another name was typed
     assert await found(browser, created_by="key three") == ["three"]
     exported = (await browser.get(f"/ui/links.csv?{query}")).text
     assert {name for name in ids if f"/{name}," in exported} == expected

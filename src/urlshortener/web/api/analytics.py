@@ -127,7 +127,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         start: _FirstDayOrAllTime = None,
         end: _EndDay = None,
     ) -> LinkAnalyticsPage:
-        """List links, the most followed first.
+        """List links by `access_count`, highest first.
 
         `clicks` is the number that the dashboard shows as “Clicks by people”. `access_count` also includes bots.
 

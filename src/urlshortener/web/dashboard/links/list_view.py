@@ -70,7 +70,7 @@ class ListView:
     domain: str = ""
     target: str = ""  # an exact URL
     created_by: str = ""  # the name of a principal
-    earlier_keys: str = ""  # "yes" adds the links of the keys that `created_by` has replaced
+    earlier_keys: str = ""  # if it equals `created_by`, the links of the keys that this key has replaced are added
     state: str = ""  # a key of STATES
     since: date | None = None  # only links created on or after this day
     until: date | None = None  # only links created on or before this day
@@ -94,7 +94,7 @@ class ListView:
             query.get("domain", "").strip(),
             query.get("target", "").strip(),
             creator,
-            "yes" if query.get("earlier_keys") == "yes" and creator.startswith(KEY_NAME_PREFIX) else "",
+            creator if query.get("earlier_keys") == creator else "",  # it must not apply to a name that is typed later
             state if state in STATES else "",
             _parse_day(query.get("since", "")),
             _parse_day(query.get("until", "")),
@@ -219,9 +219,10 @@ def code_or_text(text: str, origin: str) -> str:
 
 def _full_name(typed: str) -> str:
     """Return a typed name as the history stores it. A text that cannot be another name is the name of a key."""
-    if typed.startswith(KEY_NAME_PREFIX) or not typed:
-        return typed
-    return typed.lower() if is_principal_name(typed) else KEY_NAME_PREFIX + typed
+    lower = typed.lower()
+    if lower.startswith(KEY_NAME_PREFIX):
+        return KEY_NAME_PREFIX + typed[len(KEY_NAME_PREFIX) :]
+    return lower if not typed or is_principal_name(lower) else KEY_NAME_PREFIX + typed
 
 
 def _url(path: str, query: Mapping[str, object]) -> str:
