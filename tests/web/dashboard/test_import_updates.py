@@ -4,7 +4,7 @@ import httpx
 
 from tests.web.conftest import Links
 from tests.web.dashboard.imports import TableForm, check, corrected, send, update
-from tests.web.dashboard.pages import shorten, text_of
+from tests.web.dashboard.pages import follow, shorten, text_of
 from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard.imports.table import PART_ROWS
 
@@ -69,3 +69,18 @@ async def test_leaving_out_repeated_rows_does_not_count_those_that_are_skipped(b
     assert "Leave out 1 repeated row" in text_of(page)
     text = text_of(await send(browser, TableForm(page.text).fields, remove_repeated="yes"))
     assert "This row is skipped" in text and "would create another link" not in text
+
+
+async def test_the_preview_of_updates_hides_unchanged_rows(browser: httpx.AsyncClient) -> None:
+    for code in ("ant", "bee"):
+        await shorten(browser, OLD, code=code)
+    page = await check(browser, f"url,code,title\n{OLD},ant,\n{OLD},bee,Bee\n{NEW},cat,")
+    assert [f'id="url-{position}"' in page.text for position in range(3)] == [False, True, True]
+    assert "Rows that change nothing are hidden." in text_of(page) and ("code", "ant") in TableForm(page.text).fields
+    assert "are hidden" not in text_of(await check(browser, f"url,code,title\n{OLD},bee,Bee"))
+
+
+async def test_the_list_of_changed_links_offers_to_undo_the_update(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, OLD, code="ant")
+    page = await update(browser, await check(browser, f"url,code,title\n{OLD},ant,Ant"))
+    assert 'name="undo_action"' in (await browser.get(follow(page, "Show the changed link"))).text
