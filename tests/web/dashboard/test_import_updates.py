@@ -44,11 +44,11 @@ async def test_taken_codes_at_the_end_of_a_long_import_remain_errors(browser: ht
 
 
 async def test_a_link_keeps_a_tag_that_is_added_to_all_rows(browser: httpx.AsyncClient, links: Links) -> None:
-    await shorten(browser, OLD, code="ant", tags="mail, spring")
-    page = await send(browser, [("table", f"url,code,tags\n{OLD},ant,mail")], added_tags="Spring")
+    await shorten(browser, OLD, code="ant", tags="mail, spring sale")
+    page = await send(browser, [("table", f"url,code,tags\n{OLD},ant,mail")], added_tags="Spring  Sale")
     assert 'name="update"' not in page.text
     await update(browser, await send(browser, corrected(page, "mail", "post"), check="yes"))
-    assert {*(await links.service.get(ADMIN, "ant")).tags} == {"post", "spring"}
+    assert {*(await links.service.get(ADMIN, "ant")).tags} == {"post", "spring sale"}
 
 
 async def test_a_new_title_does_not_hide_an_error_in_its_row(browser: httpx.AsyncClient) -> None:
@@ -84,3 +84,15 @@ async def test_the_list_of_changed_links_offers_to_undo_the_update(browser: http
     await shorten(browser, OLD, code="ant")
     page = await update(browser, await check(browser, f"url,code,title\n{OLD},ant,Ant"))
     assert 'name="undo_action"' in (await browser.get(follow(page, "Show the changed link"))).text
+
+
+async def test_a_second_row_for_a_link_is_not_hidden(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, OLD, code="ant")
+    assert 'id="title-1"' in (await check(browser, f"url,code,title\n{OLD},ant,Ant\n{OLD},ant,Other")).text
+
+
+async def test_a_copy_with_line_breaks_is_still_skipped_in_a_later_part(browser: httpx.AsyncClient) -> None:
+    row, others = f'{OLD},ant,"a\r\nb"\n', "".join(f"{NEW}/{number},,\n" for number in range(PART_ROWS))
+    fields = TableForm((await check(browser, f"url,code,title\n{row}{others}{row}")).text).fields
+    page = await send(browser, [("title", "a\r\nb"), *fields], check="yes")  # TableForm ignores text areas
+    assert "This row is skipped" in text_of(page) and "Your changes affect" not in text_of(page)

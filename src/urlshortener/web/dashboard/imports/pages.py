@@ -98,8 +98,8 @@ async def _submit_checked(
     state = ImportState.parse(_decode(texts["id"]))
     # If a row is edited or left out, its copy is no longer skipped. The user must see this before anything is saved.
     checksum = _decode(texts.get("copies", b""))
-    has_other_copies = bool(checksum) and checksum != await asyncio.to_thread(lambda: table.copies_checksum)
-    wants_preview = table.is_reassigned or has_other_copies or bool(texts.keys() & _PREVIEW_FIELDS)
+    copies_changed = bool(checksum) and checksum != await asyncio.to_thread(lambda: table.copies_checksum)
+    wants_preview = table.is_reassigned or copies_changed or bool(texts.keys() & _PREVIEW_FIELDS)
     has_cells_to_show = (table.unused or table.left_out) and (wants_preview or "back" in texts)
     if not (state.done or state.existing or has_cells_to_show or any(map(any, table.rows))):
         raise InvalidBody(Message("The table is empty."))
@@ -114,7 +114,7 @@ async def _submit_checked(
         if wants_preview:
             findings = await importer.inspect(table, state, await importer.check(table))
             return await show_preview(
-                table, state, findings, replaced="replace" in texts, has_other_copies=has_other_copies
+                table, state, findings, replaced="replace" in texts, copies_changed=copies_changed
             )
         if "update" in texts:
             return await _update_links(importer, table, state, _words(texts["update"]))

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from itertools import islice
 from typing import Any
 
@@ -33,13 +33,13 @@ async def show_preview(
     undo_url: str = "",
     nothing_created: bool = False,
     replaced: bool = False,
-    has_other_copies: bool = False,
+    copies_changed: bool = False,
 ) -> Response:
     """Show the first part of a table.
 
     `problem` says why the table could not be checked. `updated` is the result of the update that has just been saved,
     and `undo_url` opens a page that can undo it. `nothing_created` means that the user has tried to create the links,
-    but none were created. `replaced` means that UTM values have just been replaced. `has_other_copies` means that
+    but none were created. `replaced` means that UTM values have just been replaced. `copies_changed` means that
     the user's changes have affected which rows are skipped as copies.
     """
     count = await asyncio.to_thread(lambda: sum(map(any, table.rows)) - len(table.copies))
@@ -56,7 +56,7 @@ async def show_preview(
         repeated=table.repeated_rows,
         copies=sorted(table.copies),
         copies_checksum=table.copies_checksum,
-        has_other_copies=has_other_copies,
+        copies_changed=copies_changed,
         repeated_without_code=_repeated_without_code(table, findings),
         filled_columns=await asyncio.to_thread(lambda: table.with_left_out_cells().filled_columns),
         count=count,
@@ -67,6 +67,7 @@ async def show_preview(
         suggested_codes=findings.errors.suggested_codes,
         conflicts=findings.errors.conflicts,
         existing=findings.existing,
+        unchanged=_unchanged_rows(findings),
         duplicates=findings.duplicates,
         with_spaces=await asyncio.to_thread(_rows_with_spaces, table, findings),
         replaced=replaced,
@@ -84,6 +85,12 @@ async def show_preview(
         shown=_SHOWN_ROWS,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
     )
+
+
+def _unchanged_rows(findings: Findings) -> Set[int]:
+    """Return the positions of rows that change nothing. Several rows for one link may differ, so none is included."""
+    uses = Counter(findings.existing.values())
+    return {position for position, code in findings.existing.items() if uses[code] == 1} - findings.updates.keys()
 
 
 def _repeated_without_code(table: LinkTable, findings: Findings) -> Sequence[int]:

@@ -89,7 +89,8 @@ class LinkTable:
             )
         values, unused, warnings = read_cells(table, rows)
         columns = [name for name in COLUMNS if name in _ALWAYS_SHOWN or any(each.get(name) for each in values)]
-        cells = [[each.get(name, "") for name in columns] for each in values]
+        cells = [[_normalise_cell(each.get(name, "")) for name in columns] for each in values]
+        unused = [[*map(_normalise_cell, column)] for column in unused]
         return cls(columns, cells, [row.number for row in rows], unused, warnings)
 
     @classmethod
@@ -100,7 +101,7 @@ class LinkTable:
         """
         form = defaultdict(list)
         for name, text in fields:
-            form[name].append(text.strip().replace("\r\n", "\n"))  # browsers send each line break as CRLF
+            form[name].append(_normalise_cell(text.strip()))
         rest = _unpack("".join(form["rest"]))
         cells = {name: column for name in COLUMNS if (column := form[name] + rest.cells.get(name, []))}
         pairs = itertools.zip_longest(map(_read_column, form["unused"]), rest.unused, fillvalue=())
@@ -275,6 +276,11 @@ class LinkTable:
             cells = dict(zip(self.columns, row, strict=True))
             cells["url"] = add_parameters(cells["url"], cells)
             yield [cells[name] for name in columns]
+
+
+def _normalise_cell(text: str) -> str:
+    """Replace CRLF, which browsers send for each line break. Otherwise, rows in the form and in `rest` would differ."""
+    return text.replace("\r\n", "\n")
 
 
 def _unpack(text: str) -> _PackedRows:

@@ -116,17 +116,22 @@ class LinkUpdates:
 def _differences(link: Link, row: NewLink, added_tags: str, *, has_new_target: bool) -> Change:
     """Return the values of a valid row that differ from those of its link. Empty cells are ignored.
 
-    The link keeps those of `added_tags` that it has, because an earlier import of the table may have added them.
+    Saved tags that are in `added_tags` are kept, because an earlier import may have added them.
     """
     values: dict[str, Any] = {"target": row.url} if has_new_target else {}
     title = (row.title or "").strip()
     if title and _without_line_breaks(title) != _without_line_breaks(link.title or ""):
         values["title"] = title
-    kept = sorted({*link.tags} & {*split_tags(added_tags.lower())})
-    tags = normalise_tags([*row.tags, *kept][:MAX_TAGS]) if row.tags else ()
+    tags = _with_kept_tags(normalise_tags(row.tags), link, added_tags) if row.tags else ()
     if tags and {*tags} != {*split_tags(",".join(link.tags))}:  # a saved tag may contain a Japanese comma
         values["tags"] = tags
     return Change(**values)
+
+
+def _with_kept_tags(tags: Sequence[str], link: Link, added_tags: str) -> tuple[str, ...]:
+    added = split_tags(" ".join(added_tags.lower().split()))
+    kept = [tag for tag in link.tags if tag in added and tag not in tags]
+    return normalise_tags([*tags, *kept][:MAX_TAGS])
 
 
 def _without_line_breaks(title: str) -> str:
