@@ -94,6 +94,6 @@ async def test_each_operation_that_returns_access_count_says_that_it_includes_bo
 ) -> None:
     operations, _, schemas = (await analytics.get("/docs")).text.partition('<h2 id="schemas">')
     with_count = [each for each in operations.split("<details>") if "access_count&#34;:" in each]
-    assert with_count and all("The counts include bots." in each for each in with_count)
+    assert with_count and all("<code>access_count</code> also includes bots." in each for each in with_count)
     fields = re.findall("<code>access_count</code>.*", schemas)
     assert fields and all("including those of bots" in each for each in fields)

@@ -281,7 +281,7 @@ async def test_an_error_that_is_not_about_the_input_keeps_the_form(
     async def fail(*_: object) -> None:
         raise StoreUnavailable("The links database does not answer.")
 
-    monkeypatch.setattr(LinkService, "create", fail)
+    monkeypatch.setattr(LinkService, "create_or_reuse", fail)
     page = await shorten(browser, "https://example.com/", title="A title")
     assert "The links database does not answer." in text_of(page)
     assert 'value="A title"' in page.text

@@ -12,6 +12,7 @@ from urlshortener.web.dashboard import render
 
 async def test_other_tasks_run_while_a_large_page_is_rendered(monkeypatch: pytest.MonkeyPatch) -> None:
     values: dict[str, Any] = dict.fromkeys(("text", "error", "added_tags", "is_editing", "max_bytes", "advice"), "")
+    values["periods"] = {}
     monkeypatch.setattr(render, "time", SimpleNamespace(monotonic=lambda: 0.0))
     without_pauses = await render.render("import.html", **values)
     monkeypatch.setattr(render, "time", SimpleNamespace(monotonic=itertools.count(step=0.0005).__next__))
