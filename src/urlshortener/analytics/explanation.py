@@ -217,7 +217,7 @@ def _describe_bots(stats: LinkStats | None) -> Sequence[str]:
                 "an automated browser or curl."
             )
         ]
-    people = stats.access_count - stats.bots
+    people = stats.clicks
     return [
         Message(
             "Of the %(total)s clicks since the link was created, %(people)s came from people and %(bots)s from bots, "

@@ -44,7 +44,7 @@ class LinkClicks:
     async def _save(self, totals: Sequence[LinkStats]) -> None:
         # Write only changed totals: an upsert locks its row, and so writes to disk, even if it changes nothing.
         stored = await self._find([link.code for link in totals])
-        new = {link.code: (link.access_count - link.bots, link.last_accessed_at) for link in totals}
+        new = {link.code: (link.clicks, link.last_accessed_at) for link in totals}
         rows = [
             {"code": code, "clicks": clicks, "last_click_at": last}
             for code, (clicks, last) in new.items()

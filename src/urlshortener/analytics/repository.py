@@ -59,6 +59,11 @@ class LinkStats:
     visitors: int  # distinct visitors of each day, summed over all days; accurate to 2 %
     last_accessed_at: datetime | None
 
+    @property
+    def clicks(self) -> int:
+        """The clicks by people."""
+        return self.access_count - self.bots
+
 
 @dataclass(frozen=True, slots=True)
 class StatsPage:

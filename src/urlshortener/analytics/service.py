@@ -65,6 +65,11 @@ class PeriodStats:
     def of(cls, period: Period, records: Sequence[tuple[int, DayRecord]]) -> "PeriodStats":
         return cls(period, *(sum(record.get(key, 0) for _, record in records) for key in (CLICKS, BOTS, VISITORS)))
 
+    @property
+    def clicks(self) -> int:
+        """The clicks by people."""
+        return self.access_count - self.bots
+
 
 @dataclass(frozen=True, slots=True)
 class Series:
@@ -238,7 +243,7 @@ class AnalyticsService:
         codes = (await self._top_codes(period))[:limit]
         if period.start < self.calendar.first_single_day:
             stats = await self.period_stats_of(codes, period)
-            clicks = {code: each.access_count - each.bots for code, each in stats.items()}
+            clicks = {code: each.clicks for code, each in stats.items()}
         else:  # without merged months, two queries are enough
             found = await self._reader.daily_clicks(codes, period.day_numbers)
             clicks = {code: sum(day.clicks - day.bots for day in found.get(code, {}).values()) for code in codes}
@@ -253,7 +258,7 @@ class AnalyticsService:
         """Return the clicks by people on every link of a group, by code, most clicks first."""
         links = await self.get_many(group.codes)
         clicks = Counter(dict.fromkeys(sorted(group.codes), 0))
-        clicks.update({code: link.access_count - link.bots for code, link in links.items()})
+        clicks.update({code: link.clicks for code, link in links.items()})
         return dict(clicks.most_common())
 
     async def top_links_by_value(

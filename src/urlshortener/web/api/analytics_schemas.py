@@ -70,7 +70,7 @@ class Totals:
     @classmethod
     def of(cls, stats: PeriodStats) -> "Totals":
         period = stats.period
-        return cls(period.start, period.end, stats.access_count, stats.bots, stats.visitors, _clicks(stats))
+        return cls(period.start, period.end, stats.access_count, stats.bots, stats.visitors, stats.clicks)
 
 
 @with_config(
@@ -106,7 +106,7 @@ class LinkAnalytics:
     @classmethod
     def of(cls, stats: LinkStats) -> "LinkAnalytics":
         return cls(
-            stats.code, stats.access_count, _utc(stats.last_accessed_at), stats.bots, stats.visitors, _clicks(stats)
+            stats.code, stats.access_count, _utc(stats.last_accessed_at), stats.bots, stats.visitors, stats.clicks
         )
 
     @classmethod
@@ -117,7 +117,7 @@ class LinkAnalytics:
             _utc(link.last_accessed_at),
             stats.bots,
             stats.visitors,
-            _clicks(stats),
+            stats.clicks,
             stats.period.start,
             stats.period.end,
             OMITTED if previous is None else Totals.of(previous),
@@ -254,10 +254,6 @@ class Explanation:
             dict(found.stores),
             [str(note) for note in found.notes],
         )
-
-
-def _clicks(stats: LinkStats | PeriodStats) -> int:
-    return stats.access_count - stats.bots
 
 
 def _utc(at: datetime | None) -> datetime | None:

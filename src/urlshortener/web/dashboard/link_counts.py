@@ -57,7 +57,7 @@ async def read_counts(
     for code in codes:
         total = totals.get(code, LinkStats(code, 0, 0, 0, None))
         by_day = [day.clicks - day.bots for day in recent.get(code, [])]
-        counts[code] = LinkCounts(total.access_count - total.bots, total.last_accessed_at, by_day, total.bots)
+        counts[code] = LinkCounts(total.clicks, total.last_accessed_at, by_day, total.bots)
     return counts
 
 
@@ -88,7 +88,7 @@ class ExportedClicks:
 def click_totals(stats: Mapping[str, LinkStats]) -> Mapping[str, ClickTotal]:
     """Return the clicks by people, by code. Links without clicks are left out."""
     return {
-        code: ClickTotal(total.access_count - total.bots, total.last_accessed_at)
+        code: ClickTotal(total.clicks, total.last_accessed_at)
         for code, total in stats.items()
         if total.last_accessed_at
     }

@@ -326,7 +326,7 @@ class ClicksReader:
             return None
         links = (await self._analytics.get_many(codes)).values()
         return AllTime(
-            sum(link.access_count - link.bots for link in links),
+            sum(link.clicks for link in links),
             any(link.bots for link in links),
             max((link.last_accessed_at for link in links if link.last_accessed_at), default=None),
         )

@@ -35,9 +35,10 @@ class ImportState:
 
     def __str__(self) -> str:
         """Return the shortest form, so that the previous version can usually read it during an upgrade."""
-        counts = self.done, self.failed, self.existing, self.skipped, self.copies
-        length = 5 if self.copies else 4 if self.skipped else 3 if self.existing else 2 if self.done else 0
-        return "-".join([self.id, *map(str, counts[:length])])
+        counts = [self.done, self.failed, self.existing, self.skipped, self.copies]
+        while len(counts) > 2 and not counts[-1]:
+            counts.pop()
+        return "-".join([self.id, *map(str, counts)]) if any(counts) else self.id
 
     def pending_rows(self, table: LinkTable) -> range:
         """Return the positions of the rows that have not been submitted yet."""

@@ -17,9 +17,12 @@ from urlshortener.links.tags import MAX_TAGS, normalise_tags, split_tags
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.imports.table import LinkTable
+from urlshortener.web.dashboard.link_form import as_tag
 
 MAX_UPDATES = 100
 """How many links one request updates. Each update is a transaction of its own."""
+
+_CheckedRow = tuple[int, NewLink, InvalidRequest | None]  # the position of a row, its values and its error
 
 
 class Update(NamedTuple):
@@ -72,22 +75,11 @@ class LinkUpdates:
         intended target would be unclear. Deleted links are ignored.
         """
         checked = await self._check(table, errors)
-        uses = (
-            await asyncio.to_thread(lambda: Counter(table.without(table.copies).folded_codes)) if checked else Counter()
-        )
-        rows: dict[str, tuple[int, NewLink, bool]] = {}
-        for position, row, error in checked:
-            if isinstance(error, LinkExists):
-                if row.tags or (row.title or "").strip():
-                    rows.setdefault(error.taken, (position, row, False))
-            elif isinstance(error, CodeTaken) and error.taken == row.code and uses[fold_case(error.taken)] == 1:
-                rows[error.taken] = position, row, True
+        rows = await asyncio.to_thread(_choose_rows, table, checked) if checked else {}
         saved = await self._links.get_many(self._principal, list(rows)) if rows else {}
         updates = {
-            position: Update(
-                saved[code], _differences(saved[code], row, table.added_tags, has_new_target=has_new_target)
-            )
-            for code, (position, row, has_new_target) in rows.items()
+            position: Update(saved[code], _differences(saved[code], row, error, table.added_tags))
+            for code, (position, row, error) in rows.items()
             if code in saved and not saved[code].is_deleted
         }
         return {position: update for position, update in updates.items() if update.change != NO_CHANGE}
@@ -104,21 +96,32 @@ class LinkUpdates:
                 )
         return UpdateResult(saved, len(requested) - len(saved))
 
-    async def _check(
-        self, table: LinkTable, positions: Collection[int]
-    ) -> Sequence[tuple[int, NewLink, InvalidRequest | None]]:
+    async def _check(self, table: LinkTable, positions: Collection[int]) -> Sequence[_CheckedRow]:
         """Check only the code, the target, the title and the tags of these rows."""
         rows = await asyncio.to_thread(table.updatable_values, sorted(positions)) if positions else {}
         errors = await self._links.check_many(self._principal, list(rows.values()), self._own_hosts) if rows else []
         return list(zip(rows, rows.values(), errors, strict=True))
 
 
-def _differences(link: Link, row: NewLink, added_tags: str, *, has_new_target: bool) -> Change:
+def _choose_rows(table: LinkTable, checked: Iterable[_CheckedRow]) -> Mapping[str, _CheckedRow]:
+    """Return the row that may update each link, by the code of the link."""
+    uses = Counter(table.without(table.copies).folded_codes)
+    rows: dict[str, _CheckedRow] = {}
+    for position, row, error in checked:
+        if isinstance(error, LinkExists):
+            if row.tags or (row.title or "").strip():
+                rows.setdefault(error.taken, (position, row, error))
+        elif isinstance(error, CodeTaken) and error.taken == row.code and uses[fold_case(error.taken)] == 1:
+            rows[error.taken] = position, row, error
+    return rows
+
+
+def _differences(link: Link, row: NewLink, error: InvalidRequest | None, added_tags: str) -> Change:
     """Return the values of a valid row that differ from those of its link. Empty cells are ignored.
 
     Saved tags that are in `added_tags` are kept, because an earlier import may have added them.
     """
-    values: dict[str, Any] = {"target": row.url} if has_new_target else {}
+    values: dict[str, Any] = {} if isinstance(error, LinkExists) else {"target": row.url}
     title = (row.title or "").strip()
     if title and _without_line_breaks(title) != _without_line_breaks(link.title or ""):
         values["title"] = title
@@ -129,7 +132,7 @@ def _differences(link: Link, row: NewLink, added_tags: str, *, has_new_target: b
 
 
 def _with_kept_tags(tags: Sequence[str], link: Link, added_tags: str) -> tuple[str, ...]:
-    added = split_tags(" ".join(added_tags.lower().split()))
+    added = {*map(as_tag, split_tags(added_tags))}
     kept = [tag for tag in link.tags if tag in added and tag not in tags]
     return normalise_tags([*tags, *kept][:MAX_TAGS])
 
