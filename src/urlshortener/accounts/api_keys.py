@@ -10,9 +10,10 @@ from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Any
 from uuid import UUID, uuid4
 
-from sqlalchemy import ColumnElement, Executable, and_, insert, select, update
+from sqlalchemy import ColumnElement, Executable, Select, and_, insert, select, update
 from sqlalchemy.ext.asyncio import AsyncConnection
 
 from urlshortener.accounts.history import AccountChange, Action, record
@@ -147,6 +148,18 @@ class ApiKeys:
         statement = statement.order_by(api_keys.c.revoked_at.desc()).limit(_MAX_REVOKED_KEYS)
         return await self._database.read(lambda connection: _read_keys(connection, statement))
 
+    async def find_newest_replacement(self, principal: Principal, name: str) -> str | None:
+        """Return the newest key that has replaced a key, directly or indirectly. Both are names of principals.
+
+        If nothing has replaced the key, but it is itself a replacement, return its own name. Otherwise, return None.
+        """
+        principal.require(Role.VIEWER)
+        if not name.startswith(KEY_NAME_PREFIX):
+            return None
+        statement = _select_newest_replacement(name.removeprefix(KEY_NAME_PREFIX), principal.space)
+        newest = await self._database.read(lambda connection: connection.scalar(statement))
+        return None if newest is None else KEY_NAME_PREFIX + newest
+
     async def change_role(self, principal: Principal, id_: UUID, role: Role) -> ApiKey | None:
         """Change the role of a key in the principal's space. The change takes effect within a second.
 
@@ -256,6 +269,13 @@ class ApiKeys:
         statement = select(*columns_of(ApiKey, api_keys)).where(api_keys.c.digest == digest)
         found = await self._database.read(lambda connection: _read_keys(connection, statement))
         return _KnownKey(found[0], started_at) if found else None
+
+
+def _select_newest_replacement(name: str, space: str) -> Select[Any]:
+    later = select(api_keys.c.id).where(api_keys.c.name == name, api_keys.c.space == space).cte("later", recursive=True)
+    later = later.union(select(api_keys.c.id).join(later, api_keys.c.replaces == later.c.id))
+    replacements = select(api_keys.c.name).where(api_keys.c.id.in_(select(later)), api_keys.c.replaces.is_not(None))
+    return replacements.order_by(api_keys.c.created_at.desc()).limit(1)
 
 
 def _is_not_revoked(id_: UUID, space: str) -> ColumnElement[bool]:

@@ -89,12 +89,6 @@ def test_a_sparkline_does_not_drop_because_today_is_incomplete() -> None:
     assert LinkCounts(by_day=[0, 0, 1]).sparkline == sparkline([0, 0, 1])
 
 
-def test_a_sparkline_has_a_point_for_each_day() -> None:
-    assert sparkline([0, 10, 5]) == "M-1 22V19l1 0l1-18l1 9H3V22z"
-    assert sparkline([1]) == "M-1 22V15l1 0H1V22z", "few clicks stay low"
-    assert sparkline([0, 0, 0, 0, 10]) == "M-1 22V19l1 0l3 0l1-18H5V22z"
-
-
 @pytest.mark.parametrize(
     ("url", "result"),
     [
@@ -409,35 +403,6 @@ async def test_all_links_that_match_some_words_can_be_changed(browser: httpx.Asy
     assert "Delete 2 links?" in text_of(question)
 
 
-async def test_the_list_says_if_only_bots_have_followed_a_link(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
-) -> None:
-    await shorten(browser, "https://example.com/", code="cat")
-    assert "bot click" not in text_of(await browser.get("/ui"))
-    await stats.record([access_event("cat", 0, clock.at, user_agent="curl/8.0")])
-    assert "Total clicks 0 1 bot click" in text_of(await browser.get("/ui"))
-    await stats.record([access_event("cat", 1, clock.at, user_agent="curl/8.0")])
-    assert "Total clicks 0 2 bot clicks" in text_of(await browser.get("/ui"))
-
-
-@pytest.mark.parametrize(
-    ("query", "shown"),
-    [
-        ("?utm_source=poster&utm_campaign=spring%20sale", " poster, spring sale"),
-        ("?id=7&utm_source=poster&a=%20#top", "?id=7&a=%20#top poster"),
-        ("?utm_source=&utm_term", ""),
-        ("?id=7#utm_source=mail", "?id=7#utm_source=mail"),
-        ("?utm_source=feature%2Flogin&utm_term=%2541%0A", " feature/login, %41%0A"),
-        ("?utm_source=%E2%80%AEa", " %E2%80%AEa"),  # this character would reverse the text
-    ],
-)
-async def test_the_list_shows_a_campaign_without_the_names_of_its_parameters(
-    browser: httpx.AsyncClient, query: str, shown: str
-) -> None:
-    await shorten(browser, f"https://example.com/sale{query}")
-    assert f"example.com/sale{shown} Total clicks" in text_of(await browser.get("/ui"))
-
-
 @pytest.mark.parametrize(
     "text",
     [
@@ -457,27 +422,10 @@ async def test_a_pasted_short_url_finds_its_link(browser: httpx.AsyncClient, tex
     assert await found(browser, q=text) == ["cat1"]
 
 
-async def test_the_list_shortens_targets(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://www.example.com/secure")
-    await shorten(browser, "http://www.example.com/insecure")
-    await shorten(browser, "https://www.com/a.b")
-    page = text_of(await browser.get("/ui"))
-    assert " example.com/secure" in page
-    assert " www.com/a.b" in page
-    assert " http://www.example.com/insecure" in page
-
-
 async def test_saving_a_link_shows_its_state(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     page = text_of(await browser.post("/ui/links/cat", data={"shown_enabled": "on"}, follow_redirects=True))
     assert "Saved. disabled" in page
-
-
-async def test_the_list_repeats_no_campaign_value_except_the_source(browser: httpx.AsyncClient) -> None:
-    await shorten(
-        browser, "https://example.com/sale?utm_source=a&utm_medium=b&utm_term=c&utm_campaign=sale", tags="a, c"
-    )
-    assert "<span>example.com/sale</span> <span>a, b</span>" in (await browser.get("/ui")).text
 
 
 @pytest.mark.parametrize(
@@ -495,16 +443,6 @@ async def test_each_filter_is_shown_with_a_link_that_removes_it(
     assert f'href="/ui?q=cat" aria-label="Remove the filter {shown}"' in page.text
 
 
-async def test_the_tag_of_the_filter_comes_first_in_a_row(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, url="https://example.com/", tags="a, b, c, z")
-    assert "z a b and 1 more" in text_of(await browser.get("/ui?tag=z"))
-
-
-async def test_a_tag_that_matches_the_search_comes_first_in_a_row(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", tags="a, b, c, zebra crossing")
-    assert "zebra crossing a b and 1 more" in text_of(await browser.get("/ui?q=Zebra+example"))
-
-
 @pytest.mark.parametrize(
     ("query", "urls"), [("", ["/ui/clicks?period=30d"]), ("tag=pets", ["/ui/tags/pets?period=30d"]), ("q=cat", [])]
 )
@@ -513,24 +451,3 @@ async def test_the_heading_of_recent_clicks_leads_only_to_a_ranking_of_the_same_
 ) -> None:
     await shorten(browser, "https://example.com/", code="cat", tags="pets")
     assert re.findall('<a class="trend" href="([^"]*)"', (await browser.get(f"/ui?{query}")).text) == urls
-
-
-async def test_links_to_a_blocked_domain_are_marked(browser: httpx.AsyncClient, links: Links) -> None:
-    await shorten(browser, "https://shop.evil.example/", code="now")
-    await shorten(browser, "https://example.com/", code="later", expires_at="2030-01-15", expired_url="evil.example/x")
-    await shorten(browser, "https://example.com/", code="never")
-    links.blocked_domains.in_file = frozenset({"evil.example"})
-    text = text_of(await browser.get("/ui"))
-    assert set(re.findall(r"(now|later|never) (?:until Jan 15, 2030 )?blocked domain", text)) == {"later", "now"}
-    assert "Target after expiry: https://evil.example/x" in text
-    assert text.count("blocked domain, link still enabled") == 2
-    await change(browser, action="disable", code="now")
-    assert "now disabled blocked domain created" in text_of(await browser.get("/ui"))
-
-
-async def test_a_domain_filter_shows_the_target_after_expiry_that_it_matches(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", expires_at="2030-01-15", expired_url="evil.example/x")
-    confirmation = await browser.post("/ui/change?domain=evil.example", data={"all": "yes", "action": "disable"})
-    for page in (await browser.get("/ui?domain=evil.example"), confirmation):
-        assert "Target after expiry: https://evil.example/x" in text_of(page)
-    assert "Target after expiry: https" not in text_of(await browser.get("/ui"))

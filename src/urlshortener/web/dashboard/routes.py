@@ -90,7 +90,7 @@ def dashboard_routes(
     """The routes below /ui. `systems` contains the name of each database and of the broker, for the page "Live"."""
     clicks = ClicksReader(analytics, explainer, locations)
     campaigns = Campaigns(links, now)
-    lists = ListPages(links, analytics, campaigns, public_url, now)
+    lists = ListPages(links, analytics, campaigns, public_url, now, keys=api_keys)
     pages = LinkPages(links, analytics, clicks, public_url, now)
     groups = GroupPages(links, analytics, clicks)
     changes = ChangePages(links, public_url, lists.show_failed_change, now)

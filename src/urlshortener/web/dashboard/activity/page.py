@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
-from starlette.responses import Response
+from starlette.responses import JSONResponse, Response
 
 from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.accounts.history import AccountHistory
@@ -85,7 +85,11 @@ class ActivityPage:
         """Show the latest activity of everybody, of a person or key (query parameter `name`), or of a link (`link`).
 
         The page has one field for all of them. If `name` is a code or a short URL, redirect to that link's activity.
+        With the parameter `names`, send only a JSON array with the names of current and former people and keys.
         """
+        if "names" in request.query_params:
+            names = await self._credentials.similar_names(principal, "")
+            return JSONResponse(_suggested(names), headers={"Cache-Control": "no-store"})
         view, page = await self._find(request, principal, _View.read(request))
         name = view.name
         if name and (code := await self._find_typed_code(request, principal, name, is_known_name=bool(page.rows))):

@@ -11,6 +11,7 @@ from urllib.parse import parse_qsl, urlencode
 from starlette.requests import Request
 from starlette.responses import Response
 
+from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
 from urlshortener.link_key import domain_of, fold_case, is_link_key
@@ -95,9 +96,12 @@ class ListPages:
         campaigns: Campaigns,
         public_url: PublicUrl,
         now: Callable[[], datetime],
+        *,
+        keys: ApiKeys,
     ) -> None:
         self._links = links
         self._analytics = analytics
+        self._keys = keys
         self._public_url = public_url
         self._now = now
         self._campaigns = campaigns
@@ -304,6 +308,7 @@ class ListPages:
             new_tag_name=view.tag and not page.links and await self._links.tags.find_new_name(principal, view.tag),
             deleted_code=deleted_code,
             authors=authors,
+            newest_key=await self._keys.find_newest_replacement(principal, view.created_by),
             is_domain_blocked=view.domain and self._links.find_blocked_domain(view.domain),
             to_blocked_domains={link.code for link in page.links if self._links.blocked_domains_of(link)},
             suggested_tags=common_tags(page.links),

@@ -713,21 +713,21 @@ document.addEventListener("compositionstart", () => {
   composition = new Promise((resolve) => document.addEventListener("compositionend", () => setTimeout(resolve), { once: true }));
 });
 
-// The page contains only the tags of its own links. Load the others when somebody is about to use a tag field.
-async function suggestMoreTags({ target: { list } }) {
-  if (list?.id !== "listed-tags" || "requested" in list.dataset) return;
+// The page contains only a few tags and names. Load the others when somebody is about to use their field.
+async function suggestMore({ target: { list } }) {
+  if (!list?.dataset.more || "requested" in list.dataset) return;
   list.dataset.requested = "";
   try {
-    const more = await (await fetch("/ui/tags?names")).json();
-    const names = new Set([...[...list.options].map((option) => option.value), ...more]);
+    const more = await (await fetch(list.dataset.more)).json();
+    const options = new Map([...more.map((name) => new Option(name)), ...list.options].map((option) => [option.value, option]));
     await composition; // changing the list earlier would make Chromium insert the unconverted text
-    list.replaceChildren(...[...names].sort().map((name) => new Option(name)));
-  } catch { // any tag can still be typed
+    list.replaceChildren(...[...options.keys()].sort().map((name) => options.get(name)));
+  } catch { // any value can still be typed
     delete list.dataset.requested;
   }
 }
 
-for (const name of ["focusin", "pointerover"]) document.addEventListener(name, suggestMoreTags);
+for (const name of ["focusin", "pointerover"]) document.addEventListener(name, suggestMore);
 
 // A column heading sends the search form, so that text that was just typed there is kept.
 document.addEventListener("click", (event) => {
