@@ -31,14 +31,18 @@ from bench.harness.run import Run
 from bench.harness.services import Service
 from tests.end_to_end.systems import migrate
 from tests.local_servers.waiting import wait_until
+from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.day_record import ALL_LINKS, BOTS, CLICKS, TOP_LINKS, VISITORS
 from urlshortener.analytics.repository import LinkCounts, LinkStats
 from urlshortener.bootstrap.backends import open_analytics, open_database, open_day_archive
+from urlshortener.clock import utc_now
 from urlshortener.links.selection import DELETED, MIN_SEARCH_LENGTH, SORTS, STATES
+from urlshortener.principal import ADMIN, Role
 from urlshortener.settings import Settings
 from urlshortener.web.dashboard import FULL_EXPORT
 
+_KEYS = 6
 TITLE = "Lists and pages with a million links"
 INTERPRETATION = (
     "A quarter of the links have clicks, and there are 256 tags with about 240 links each. The newest links and those "
@@ -48,6 +52,8 @@ INTERPRETATION = (
     "sends every few seconds. "
     "`Different searches` are parts of the code, tags or target of random links. `Different views` combine such a "
     "search, the tag of a random link, a state and an order at random. Each of the other rows repeats one request. "
+    f"One person has created 3,900 links. {_KEYS} API keys, each of which replaced the previous one, have created "
+    "10,400 links each. "
     "`During a slow search`, another user repeats the search that matches 1 link in 4, without a pause. "
     "A filtered list reads a sample of links at most once a minute, which is too rare to affect its p95. "
     f"Finally, {REDIRECTS_PER_SECOND:,} redirects a second are measured with and without {PAGES_PER_SECOND} page views "
@@ -65,6 +71,8 @@ _TAGS = [f"campaign-{number:02x}" for number in range(20)]
 _TAG = _TAGS[0]
 _SMALL_TAG = "fair"
 _LARGE_TAG = "season"  # of all links with one of _TAGS
+_PERSON = "created_by=bo@example.org"
+_ALL_KEYS = f"created_by=key+shop-{_KEYS}&earlier_keys=key+shop-{_KEYS}"
 _FIRST_VIEWS = 20
 _FAST_MS, _SLOW_MS = 50, 1_000
 _REQUESTS = {_FAST_MS: 40, _SLOW_MS: 20}
@@ -104,6 +112,8 @@ _SLOWEST_PAGES = {  # see "Slow cases" in docs/decisions/0019-finding-links.md
     "a search that matches 1 link in 4, all without clicks, most clicks": "/ui?q=unused&sort=clicks",
     "links without clicks, and a character that begins 256 trigrams": "/ui?q=-&state=unclicked",
     "links without clicks, and a search for 60,000 links with clicks": "/ui?q=campaign&state=unclicked",
+    "links of the oldest key, last click": "/ui?created_by=key+shop-1&sort=last_click",
+    "links of all keys, and a search that matches every link": f"/ui?{_ALL_KEYS}&q=newsletter",
 }
 _PAGES_DURING_SLOW_SEARCH = {
     "a search": "/ui?q=imported",
@@ -328,6 +338,11 @@ def _pages(count: int) -> Mapping[str, str]:
         "a tag of 1 link in 8, most clicks": "/ui?tag=shop&sort=clicks",
         "a tag of 1 link in 4, all without clicks, most clicks": "/ui?tag=unused&sort=clicks",
         "a tag of 60,000 old links, last changed": "/ui?tag=imported&sort=changed",
+        "links of a person": f"/ui?{_PERSON}",
+        "links of a person, most clicks": f"/ui?{_PERSON}&sort=clicks",
+        "links of all keys": f"/ui?{_ALL_KEYS}",
+        "links of all keys, and a tag": f"/ui?{_ALL_KEYS}&tag={_TAG}",
+        "links of all keys, and a search with 60,000 matches, all old": f"/ui?{_ALL_KEYS}&q=imported",
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
         "settings of a link": f"/ui/links/{traffic.code_of(count)}?tab=settings",
         "clicks of a tag": f"/ui/tags/{_TAG}",
@@ -371,7 +386,9 @@ def _with_sqlite(run: Run, count: int) -> Service:
     migrate({"DATA_DIR": str(folder)})
     links.fill_sqlite(folder / "links.db", count)
     _run_in_sqlite(service, *_tags_and_totals(count))
-    asyncio.run(_store_days(Settings.read({"DATA_DIR": str(folder)}), count, open_days=_DAYS))
+    settings = Settings.read({"DATA_DIR": str(folder)})
+    asyncio.run(_store_days(settings, count, open_days=_DAYS))
+    asyncio.run(_create_keys(settings))
     return run.start(service, what="urlshortener run")
 
 
@@ -380,6 +397,7 @@ def _with_postgresql(run: Run, count: int) -> tuple[Mapping[str, str], str]:
     fresh = run.settings()
     links.fill_postgresql(run.postgresql(), fresh.database, count)
     asyncio.run(_store_days(Settings.read(fresh.settings), count, open_days=_DAYS_IN_REDIS))
+    asyncio.run(_create_keys(Settings.read(fresh.settings)))
     _run_in_postgresql(run, fresh.database, *_tags_and_totals(count))
     return fresh.settings, fresh.database
 
@@ -412,6 +430,14 @@ async def _store_days(settings: Settings, count: int, open_days: int) -> None:
     await database.close()
 
 
+async def _create_keys(settings: Settings) -> None:
+    database, replaced = open_database(settings), None
+    for number in range(1, _KEYS + 1):
+        key, _ = await ApiKeys(database, utc_now).create(ADMIN, f"shop-{number}", Role.CREATOR, replaces=replaced)
+        replaced = key.id
+    await database.close()
+
+
 def _tags_and_totals(count: int) -> list[str]:
     """Return statements that work in both databases."""
     return [
@@ -423,6 +449,10 @@ def _tags_and_totals(count: int) -> list[str]:
         """UPDATE links SET tags = '["unused"]' WHERE code >= '8' AND code < 'c'""",
         """UPDATE links SET tags = '["imported"]' WHERE id IN """
         f"(SELECT id FROM links WHERE tags = '[]' AND deleted_at IS NULL ORDER BY created_at LIMIT {count * 6 // 100})",
+        "UPDATE links SET created_by = 'key shop-' || parts.number FROM "
+        f"(SELECT id, ntile({_KEYS}) OVER (ORDER BY created_at) AS number FROM links WHERE substr(code, 4, 1) = '0') "
+        "parts WHERE parts.id = links.id",
+        "UPDATE links SET created_by = 'bo@example.org' WHERE substr(code, 4, 2) = 'f0'",
         "UPDATE links SET enabled = false WHERE code >= 'ffff'",
         "INSERT INTO link_clicks (code, clicks, last_click_at) "
         "SELECT code, row_number() OVER (ORDER BY id), created_at FROM links WHERE code < '4'",

@@ -39,6 +39,12 @@ class RecordingDatabase:
     async def write(self, work: Work[T]) -> T:
         return await self._database.write(lambda connection: self._recording(connection, work))
 
+    def count_statements(self) -> int:
+        """Return the number of statements since the last call of this method or of `plan`."""
+        count = len(self._sent)
+        self._sent.clear()
+        return count
+
     async def plan(self, position: int = 0) -> str:
         """Return the query plan of one of the statements since the last call of this method."""
         text, values = self._sent[position]

@@ -261,6 +261,23 @@ async def test_the_links_of_a_key_and_its_earlier_keys_are_merged_without_sortin
     assert [await store.count(selection, limit) for limit in (None, 1_000, 5_000)] == [2_700, 1_000, 2_700]
 
 
+async def test_a_rare_tag_or_text_is_looked_up_once_for_a_key_and_its_earlier_keys(database: RecordingDatabase) -> None:
+    keys, replaced = ApiKeys(database, lambda: NOW), None
+    for digit in range(10):
+        replaced = (await keys.create(ADMIN, str(digit), Role.EDITOR, replaces=replaced))[0].id
+    creator = sa.literal("key ") + sa.func.substr(links.c.code, 8, 1)  # the last digit
+    is_changed = links.c.id.between(UUID(int=2_000), UUID(int=2_099))
+    change = sa.update(links).where(is_changed).values(created_by=creator, tags=["giraffe"])
+    await database.long_transaction(lambda connection: connection.execute(change))
+    store, all_keys = SqlLinkRepository(database), replace(_FIRST_SPACE, created_by="key 9", with_earlier_keys=True)
+    for selection in (replace(all_keys, tag="giraffe"), replace(all_keys, text="giraffe")):
+        database.count_statements()
+        page = await store.page(9, None, selection)
+        assert [link.code for link in page.links] == [f"code{2099 - step}" for step in range(9)]
+        assert await store.count(selection, 1_000) == 90
+        assert database.count_statements() < 10
+
+
 async def test_the_targets_of_an_import_are_looked_up_in_their_index(database: RecordingDatabase) -> None:
     await SqlLinkRepository(database).find_by_targets([f"https://example.org/{number}" for number in range(100)])
     plan = await database.plan()

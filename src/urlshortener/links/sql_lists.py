@@ -70,13 +70,19 @@ class SqlLinkLists:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
         conditions = replace(await self.conditions(selection), until=until)
         query = ListQuery(LINK_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
-        read = self._list_by_creator if conditions.earlier_keys and sort == CREATED else self._list
+        read = self._list_by_creator if sort == CREATED and await self._is_faster_by_creator(conditions) else self._list
         rows, total, min_total = await read(query)
         found = [Link(*row[: len(LINK_COLUMNS)]) for row in rows[:limit]]
         if len(rows) <= limit:
             return LinkPage(found, None, None if after else len(found))
         unique = found[-1].id if sort in (CREATED, CHANGED) else found[-1].code
         return LinkPage(found, PageCursor(rows[limit - 1][len(LINK_COLUMNS)], unique), total, min_total)
+
+    async def _is_faster_by_creator(self, conditions: FilterConditions) -> bool:
+        """Whether to read a key and its earlier keys separately. If a term is looked up, each key would repeat that."""
+        if not conditions.earlier_keys:
+            return False
+        return not conditions.terms or (await self._sample(conditions)).terms_to_check == conditions.terms
 
     async def _list_by_creator(self, query: ListQuery) -> _Found:
         """Merge the newest links of several creators. The index of creators has this order only for one at a time."""
@@ -181,7 +187,7 @@ class SqlLinkLists:
         conditions = await self.conditions(selection)
         if limit is None:
             return await self._count_all(conditions)
-        if conditions.earlier_keys:
+        if await self._is_faster_by_creator(conditions):
             return await self._count_by_creator(conditions, limit)
         if conditions.needs_only_link_tags:
             return await self._count(tagged_codes_statement(conditions), limit)
@@ -270,6 +276,8 @@ def _select_matches(conditions: Conditions) -> Select[Any]:
 
 def _is_worth_scanning(query: ListQuery, sample: FilterSample) -> bool:
     """Whether checking links in the order of the list may fill the page."""
+    if query.sort == CREATED and query.filter.earlier_keys:  # no index has several creators in this order
+        return False
     if query.sort == CREATED:
         # A lookup of the newest matches is faster than a long scan, unless the rest of the filter excludes them.
         checked = _MAX_CHECKED if sample.is_rest_selective else _FIRST_CHECKED
