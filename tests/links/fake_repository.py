@@ -9,7 +9,7 @@ from uuid import uuid4
 
 from urlshortener.database.base import ChangeListener
 from urlshortener.errors import CodeTaken, InvalidRequest, LinkChanged
-from urlshortener.links.bulk_change import BulkChange, TagCount
+from urlshortener.links.bulk_change import BulkChange, ChangedLinks, TagCount
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, UNCHANGED, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
@@ -198,7 +198,7 @@ class FakeLinkRepository:
         now: datetime,
         *,
         by: str = "",
-    ) -> LinkPage:
+    ) -> ChangedLinks:
         raise NotImplementedError
 
     async def history(self, code: str, limit: int, before: int | None = None, *, space: str = "") -> LinkHistory | None:

@@ -7,7 +7,7 @@ from typing import Protocol
 
 from urlshortener.database.base import ChangeListener
 from urlshortener.errors import InvalidRequest
-from urlshortener.links.bulk_change import BulkChange, TagCount
+from urlshortener.links.bulk_change import BulkChange, ChangedLinks, TagCount
 from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import NO_CHANGE, Change, ClickTotal, Draft, Link
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
@@ -146,7 +146,7 @@ class LinkRepository(Protocol):
         now: datetime,
         *,
         by: str = "",
-    ) -> LinkPage:
+    ) -> ChangedLinks:
         """Read a page of links, newest first, and change them like `change_many`. Return the changed links.
 
         A link is left out if it no longer matches the filter at the time of the change.

@@ -23,8 +23,8 @@ from urlshortener.database.schema import (
 from urlshortener.errors import InvalidRequest, InvalidUrl, LinkChanged
 from urlshortener.link_key import fold_case, is_link_key
 from urlshortener.links import codes
-from urlshortener.links.bulk_change import BulkChange, TagCount
-from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
+from urlshortener.links.bulk_change import BulkChange, ChangedLinks, TagCount
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory, changed_fields
 from urlshortener.links.link import NO_CHANGE, PURGED_TARGET, Change, ClickTotal, Draft, Link
 from urlshortener.links.repository import StoredLink
 from urlshortener.links.selection import ALL, CREATED, LinkFilter, LinkPage, PageCursor
@@ -223,7 +223,7 @@ class SqlLinkRepository:
             locked = await lock_links(connection, self._database, valid_codes, restorable=change.restore)
             return [link for link in locked if link.space == space]
 
-        return await self._change_locked(lock, change, now, by) if valid_codes else []
+        return (await self._change_locked(lock, change, now, by)).links if valid_codes else []
 
     async def change_page(
         self,
@@ -234,7 +234,7 @@ class SqlLinkRepository:
         now: datetime,
         *,
         by: str = "",
-    ) -> LinkPage:
+    ) -> ChangedLinks:
         page = await self.page(limit, after, selection)
         versions = {link.code: link.version for link in page.links}
         conditions = await self._lists.conditions(selection)
@@ -250,22 +250,23 @@ class SqlLinkRepository:
             matching = {code for (code,) in await fetch_all(connection, statement)}
             return [link for link in locked if link.code in matching or link.code not in changed]
 
-        return LinkPage(await self._change_locked(lock, change, now, by) if versions else [], page.next)
+        result = await self._change_locked(lock, change, now, by) if versions else ChangedLinks([])
+        return dataclasses.replace(result, next=page.next)
 
     async def _change_locked(
         self, lock: Callable[[AsyncConnection], Awaitable[Sequence[Link]]], change: BulkChange, now: datetime, by: str
-    ) -> Sequence[Link]:
+    ) -> ChangedLinks:
         """Change the links that `lock` returns, in one transaction."""
 
-        async def work(connection: AsyncConnection) -> Sequence[Link]:
+        async def work(connection: AsyncConnection) -> ChangedLinks:
             before = [link for link in await lock(connection) if change.affects(link)]
             after = [change.apply(link, now) for link in before]
             await write_links(connection, self._database, before, after)
             await record_changes(connection, self._database, before, after, by)
-            return after
+            return ChangedLinks(safe_links(after), unaffected=_unaffected_codes(before, after, now))
 
         try:
-            return safe_links(await self._database.write(work))
+            return await self._database.write(work)
         except RowRefused:
             raise InvalidRequest(Message("The database rejected this change.")) from None
 
@@ -401,3 +402,12 @@ def _values_of(change: Change) -> dict[str, Any]:
 def _is_live_in(space: str) -> ColumnElement[bool]:
     """Return the condition that a link belongs to a space and is not deleted."""
     return and_(IS_NOT_DELETED, links.c.space == space)
+
+
+def _unaffected_codes(before: Sequence[Link], after: Sequence[Link], now: datetime) -> frozenset[str]:
+    """Return the codes of the links that already had their new values.
+
+    Links that were last written at `now` are left out, because an earlier attempt may have changed them.
+    """
+    pairs = zip(before, after, strict=True)
+    return frozenset(old.code for old, new in pairs if old.updated_at != now and not changed_fields(old, new))

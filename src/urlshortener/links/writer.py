@@ -145,9 +145,9 @@ class LinkWriter:
     ) -> ChangedLinks:
         async def attempt() -> ChangedLinks:
             with self._cache.reading() as reading:
-                page = await self._store.change_page(limit, after, selection, change, now, by=by)
-                self._put_changed(page.links, reading)
-            return ChangedLinks(page.links, page.next)
+                changed = await self._store.change_page(limit, after, selection, change, now, by=by)
+                self._put_changed(changed.links, reading)
+            return changed
 
         return await self._write(attempt, settles=False)
 

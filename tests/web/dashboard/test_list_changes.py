@@ -386,3 +386,28 @@ async def test_the_confirmation_names_the_newest_links_that_match(browser: httpx
     assert re.findall(r"/(shop\d)", text) == ["shop7", "shop6", "shop5", "shop4", "shop3"] and "unrelated" not in text
     assert "/shop7 Sale https://shop.example/7 /shop6 disabled https://shop.example/6" in text
     assert "and 3 other links" in text
+
+
+async def test_links_that_already_had_the_value_are_not_counted(browser: httpx.AsyncClient, clock: Clock) -> None:
+    for _ in range(27):
+        await shorten(browser, "https://example.com/", tags="sale")
+    path, form = "/ui/change?tag=sale", {"action": "disable", "all": "yes", "total": "32"}
+    await browser.post(path, data=form)
+    await change(browser, action="enable", code=["cat1", "cat2"])
+    clock.advance(minutes=1)
+    result = await browser.post(path, data=form, follow_redirects=True)
+    assert "Disabled /cat1, /cat2." in text_of(result)
+    await press_undo(browser, result)
+    assert {*await found(browser, tag="sale", state="active")} == {"cat1", "cat2"}
+
+
+async def test_a_change_in_steps_counts_only_the_links_that_it_has_affected(
+    browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 4)
+    await change(browser, action="add_tag", tag="pets", code=["cat1", "cat2"])
+    clock.advance(minutes=1)
+    progress = await change(browser, "/ui/change?tag=sale", action="add_tag", tag="pets", all="yes", total="5")
+    assert "4 of 5 done" in text_of(progress)
+    result = await result_of(browser, await change(browser, "/ui/change?tag=sale", **hidden_fields(progress)))
+    assert "“pets” to 3 links. Review or undo recent changes" in result

@@ -90,7 +90,7 @@ def tag_message(query: QueryParams) -> str:
 
 
 def is_large_change(query: QueryParams) -> bool:
-    """Whether the list confirms a change of too many links for "Undo". Admins can undo it on the page "Activity"."""
+    """Whether the list confirms a change with too many links or steps for "Undo". Admins can undo it in "Activity"."""
     action, count = query.get("done", ""), query.get("count", "")
     can_be_undone = action in ACTIONS.keys() - {"erase", *TAG_ACTIONS}
-    return can_be_undone and bool(COUNT.fullmatch(count)) and int(count) > LINKS_ON_A_PAGE
+    return can_be_undone and bool(COUNT.fullmatch(count)) and (int(count) > LINKS_ON_A_PAGE or "steps" in query)

@@ -11,7 +11,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import InvalidBody, InvalidRequest
-from urlshortener.links.bulk_change import BulkChange, ChangedLinks
+from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import ALL, DELETED, DISABLED, LinkFilter
 from urlshortener.links.service import LinkService
@@ -158,14 +159,14 @@ class ChangePages:
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
         changed = await self._links.change_many(principal, codes, change, own_hosts)
-        return await self._return_to_list(principal, view, form, changed, own_hosts, codes=codes)
+        return await self._return_to_list(principal, view, form, changed.links, own_hosts, codes=codes)
 
     async def _return_to_list(
         self,
         principal: Principal,
         view: ListView,
         form: Mapping[str, str],
-        changed: ChangedLinks,
+        changed: Sequence[Link],
         own_hosts: OwnHosts,
         *,
         codes: Sequence[str],
@@ -173,8 +174,8 @@ class ChangePages:
         """Redirect after a change of at most one page of links. The list offers "Undo" if that is possible."""
         if form["action"] == "delete":  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
-        undo = await find_undo(self._links, principal, form["action"], changed.links, own_hosts)
-        return _finished(view, form, changed.count if undo is None else len(undo.versions), codes, undo)
+        undo = await find_undo(self._links, principal, form["action"], changed, own_hosts)
+        return _finished(view, form, len(changed) if undo is None else len(undo.versions), codes, undo)
 
     async def _undo(self, request: Request, principal: Principal, undo: Undo) -> Response:
         """Undo the preceding action. If that fails for some links, the list names them, and offers to select them."""
@@ -211,20 +212,22 @@ class ChangePages:
             count = await self._links.count_changes(principal, selection, change, own_hosts)
             if "total" not in form or count > parse_count(form["total"]):  # ask again if more links match by now
                 return await self._confirm(principal, view, form, count)
-        count = parse_count(form.get("count", "0"))
+        done, count = parse_count(form.get("done", "0")), parse_count(form.get("count", "0"))
         with _reporting_earlier_changes(count):
             changed = await self._links.change_many(principal, selection, change, own_hosts, after)
-        count += changed.count
+        affected = changed.affected
+        done, count = done + changed.count, count + len(affected)  # only `done` includes links that stayed the same
         if changed.next is None and form["action"] in TAG_ACTIONS:
             return await self._finish_tag(principal, view, form, count)
-        if changed.next is None and 0 < count == changed.count <= LINKS_ON_A_PAGE:
-            codes = [link.code for link in changed.links]
-            return await self._return_to_list(principal, view, form, changed, own_hosts, codes=codes)
+        if changed.next is None and 0 < count == len(affected) <= LINKS_ON_A_PAGE:
+            codes = [link.code for link in affected]
+            return await self._return_to_list(principal, view, form, affected, own_hosts, codes=codes)
         if changed.next is None:
             return _finished(view, form, count)
-        total = max(parse_count(form["total"]), count)
-        fields = [*_next_step_fields(form, total).items(), ("count", count), ("cursor", format_cursor(changed.next))]
-        return await show_progress(_title(view, form, total), view.url_of("/ui/change"), fields, count, total)
+        total = max(parse_count(form["total"]), done)
+        progress = {"done": done, "count": count, "cursor": format_cursor(changed.next)}
+        fields = [*_next_step_fields(form, total).items(), *progress.items()]
+        return await show_progress(_title(view, form, total), view.url_of("/ui/change"), fields, done, total)
 
     async def _finish_tag(self, principal: Principal, view: ListView, form: Mapping[str, str], count: int) -> Response:
         """Redirect after the last step. If any links have lost the tag, rename or delete the tag itself first."""
@@ -311,7 +314,10 @@ def _finished(
     changed = [code for code in codes if code not in undo.versions]  # keeps the URL short
     tags = normalise_tags(split_tags(form["tag"])) if form["action"] == "add_tag" else ()
     added = tags if len(tags) == 1 else ()  # the message names only a single tag
-    return redirect(view.url_of(HOME, done=form["action"], count=count, changed=changed, undo=undo.items, added=added))
+    result = {"done": form["action"], "count": count, "changed": changed, "undo": undo.items, "added": added}
+    if 0 < count <= LINKS_ON_A_PAGE and "cursor" in form and not codes:  # the codes of earlier steps are not known
+        result["steps"] = 1
+    return redirect(view.url_of(HOME, **result))
 
 
 def _finished_tag(form: Mapping[str, str], count: int) -> Response:
