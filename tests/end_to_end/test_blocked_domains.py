@@ -48,6 +48,20 @@ def test_an_admin_blocks_a_domain_and_disables_its_links(chromium: Browser, syst
     assert "Link blocked" in httpx.get(f"{system.shortener}/{code}", headers={"Accept": "text/html"}).text
 
 
+def test_an_admin_blocks_a_parent_domain_and_disables_its_links_in_one_step(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://secure.acme-login.example/")
+    create_link(system, "https://www.acme-login.example/")
+    with new_page(chromium, viewport={"width": 360, "height": 740}) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/blocked-domains?link={code}")
+        found = Axe().run(page)
+        assert found.violations_count == 0, found.generate_report()
+        page.get_by_label("All of acme-login.example (2 links)").check()
+        page.get_by_role("button", name="Block and disable the links").click()
+        expect(page.get_by_role("status").filter(has_text="Disabled /")).to_contain_text(code)
+        expect(page.get_by_role("link", name="This domain is blocked")).to_be_visible()
+
+
 def test_concurrent_requests_cannot_both_enable_a_link_and_remove_its_expiry_date(system: System) -> None:
     """Each change is allowed on its own, because the link still does not redirect after it."""
     url, codes = "https://spam.example/", [f"spam-{number}" for number in range(20)]

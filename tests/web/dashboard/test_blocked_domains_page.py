@@ -29,6 +29,12 @@ async def disable(browser: httpx.AsyncClient, page: httpx.Response, label: str) 
     return await browser.post(path, data={**hidden_fields(page), "action": "disable"}, follow_redirects=True)
 
 
+async def block_and_disable(browser: httpx.AsyncClient, form: httpx.Response, domain: str) -> httpx.Response:
+    assert f'name="domain" value="{domain}"' in form.text and 'name="disable"' in form.text
+    totals = dict(re.findall('name="(total:[^"]+)" value="([0-9]+)"', form.text))
+    return await submit(browser, domain=domain, disable="yes", **totals)
+
+
 async def test_new_links_are_rejected_until_the_domain_is_unblocked(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient
 ) -> None:
@@ -77,8 +83,8 @@ async def test_many_links_are_disabled_in_steps_which_can_be_undone_after_unbloc
     await change(browser, action="disable", code="old")
     clock.advance(hours=1)
     page = await submit(browser, domain="evil.example")
-    assert "1 of them is already disabled. To enable the links again later, unblock" in text_of(page)
-    progress = await disable(browser, page, "Disable 3 links")
+    assert "1 other link is already disabled. To enable the links again later, unblock" in text_of(page)
+    progress = await disable(browser, page, "Disable 2 links")
     assert "2 of 3 done" in text_of(progress)
     await change(browser, "/ui/change?domain=evil.example", **hidden_fields(progress))
     assert await found(browser, state="active") == []
@@ -123,17 +129,55 @@ async def test_the_page_says_that_it_does_not_cover_other_spaces(
 async def test_the_parent_of_a_blocked_subdomain_is_suggested_but_not_blocked(browser: httpx.AsyncClient) -> None:
     page = await submit(browser, domain="www.evil.example")
     form = await browser.get(follow(page, "Block evil.example and all its subdomains…"))
-    assert "evil.example is not blocked." in text_of(form) and 'value="evil.example"' in form.text
+    assert "evil.example (0 links)" in text_of(form) and 'value="evil.example"' in form.text
     for domain in ("evil.example", "www.evil.example", "203.0.113.9"):
         assert "all its subdomains…" not in (await submit(browser, domain=domain)).text
 
 
-async def test_other_links_to_the_parent_domain_are_mentioned_before_blocking(browser: httpx.AsyncClient) -> None:
-    path = "/ui/blocked-domains?domain=www.evil.example"
+@pytest.mark.parametrize(
+    ("domain", "message", "active"),
+    [("www.evil.example", "Disabled /www.", ["shop"]), ("evil.example", "Disabled /shop, /www.", [])],
+)
+async def test_a_domain_or_its_parent_is_blocked_and_its_links_are_disabled_in_one_step(
+    browser: httpx.AsyncClient, clock: Clock, domain: str, message: str, active: list[str]
+) -> None:
+    for code in ("www", "shop", "old"):
+        await shorten(browser, f"https://{code}.evil.example/", code=code)
+    await change(browser, action="disable", code="old")
+    clock.advance(minutes=1)
+    form = await browser.get(PAGE, params={"link": "www"})
+    assert "www.evil.example (1 link) All of evil.example (3 links, 1 already disabled)" in text_of(form)
+    result = text_of(await block_and_disable(browser, form, domain))
+    assert message in result and "This domain is blocked" in result
+    assert await found(browser, state="active") == active
+    assert listed(await browser.get(PAGE)) == [domain]
+
+
+async def test_the_single_step_needs_a_confirmation_if_more_links_match_than_the_form_says(
+    browser: httpx.AsyncClient,
+) -> None:
     await shorten(browser, "https://www.evil.example/")
-    assert "all its subdomains…" not in (await browser.get(path)).text
-    await shorten(browser, "https://shop.evil.example/")
-    assert follow(await browser.get(path), "Block evil.example and all its subdomains…").endswith("=evil.example")
+    for _ in range(2):
+        await shorten(browser, EVIL)
+    form = await browser.get(PAGE, params={"domain": "www.evil.example"})
+    await shorten(browser, "https://www.evil.example/")
+    assert "Disable 2 links?" in text_of(await block_and_disable(browser, form, "www.evil.example"))
+    assert await found(browser, state="disabled") == []
+
+
+async def test_the_single_step_needs_a_confirmation_if_the_form_has_not_counted_all_links(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(blocked_domains_page, "_MAX_COUNTED_LINKS", 2)
+    for _ in range(2):
+        await shorten(browser, EVIL)
+    form = await browser.get(PAGE, params={"domain": "evil.example"})
+    assert "evil.example (at least 2 links)" in text_of(form)
+    assert "Disable 2 links?" in text_of(await block_and_disable(browser, form, "evil.example"))
+
+
+async def test_disabling_is_not_offered_without_links(browser: httpx.AsyncClient) -> None:
+    assert 'name="disable"' not in (await browser.get(PAGE, params={"domain": "www.evil.example"})).text
 
 
 async def test_the_page_says_if_more_links_lead_to_the_parent_domain(browser: httpx.AsyncClient) -> None:

@@ -1,9 +1,10 @@
 """The page on which admins block domains, so that no new link can lead to them."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
+from typing import NamedTuple
 from urllib.parse import urlencode
 
 from starlette.requests import Request
@@ -34,6 +35,23 @@ _MAX_CHECKED_LINKS = 100  # expired links of each domain
 _ADDRESS_OR_RANGE = re.compile(r"https?://(?P<address>[0-9.]*[0-9])\.?(?P<mask>/(\d\d?|(\d+\.)+\d+))?/?", re.IGNORECASE)
 
 
+class _DomainLinks(NamedTuple):
+    """The numbers of links to a domain and its subdomains."""
+
+    domain: str
+    total: int | None = 0  # at most _MAX_COUNTED_LINKS; None if they cannot be counted at the moment
+    disabled: int = 0
+
+    @property
+    def is_exact(self) -> bool:
+        return self.total is not None and self.total < _MAX_COUNTED_LINKS
+
+    @property
+    def are_all_disabled(self) -> bool:
+        """Also true if there are no links."""
+        return self.is_exact and self.total == self.disabled
+
+
 class BlockedDomainsPage:
     """Lists the blocked domains, with a form to block another one."""
 
@@ -44,11 +62,14 @@ class BlockedDomainsPage:
         analytics: AnalyticsService,
         public_url: PublicUrl,
         now: Callable[[], datetime],
+        *,
+        disable_links: Callable[[Request, Principal, str, str], Awaitable[Response]],
     ) -> None:
         self._store = store
         self._links = links
         self._analytics = analytics
         self._public_url = public_url
+        self._disable_links = disable_links
         self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
@@ -64,7 +85,7 @@ class BlockedDomainsPage:
         return await self._page(request, principal, domain=domain)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Block or unblock a domain."""
+        """Block or unblock a domain. With the field `disable`, also disable its links."""
         form = await read_form(request)
         if "unblock" in form:
             domain = _domain_in(form["unblock"])
@@ -79,6 +100,9 @@ class BlockedDomainsPage:
             await self._store.block(principal, domain)
         except InvalidRequest as error:
             return await self._page(request, principal, typed=typed, error=error)
+        if "disable" in form:
+            await self._store.reload()  # the result depends on whether the domain is blocked
+            return await self._disable_links(request, principal, domain, form.get(f"total:{domain}", ""))
         return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
 
     async def _show_for_link(self, request: Request, principal: Principal, code: str) -> Response:
@@ -124,27 +148,22 @@ class BlockedDomainsPage:
         await self._store.reload()  # this also applies the preceding change
         start, blocking_domain = page_start(request, "start"), self._store.current.find(domain)
         listed = await self._store.list(principal, _DOMAINS_ON_A_PAGE + 1, start)
-        link_count = await self._count_links(principal, LinkFilter(domain=domain)) if domain else 0
-        disabled, was_unblocked = LinkFilter(domain=domain, state=DISABLED), "unblocked" in request.query_params
+        was_unblocked = "unblocked" in request.query_params
         parent = _parent_of(domain) if not self._store.current.find(_parent_of(domain)) else ""
-        parent_count = await self._count_links(principal, LinkFilter(domain=parent)) if parent else None
         return await render(
             "blocked_domains.html",
             domain=domain,
             expired_code=expired_code,
             blocking_domain=blocking_domain,
-            parent=parent,
-            parent_has_other_links=parent_count is not None and link_count is not None and parent_count > link_count,
+            links=await self._links_to(principal, domain),
+            parent=await self._links_to(principal, parent) if parent and not was_unblocked else None,
             is_in_file=blocking_domain in self._store.current.in_file,
             blocked_subdomains=sorted(
                 each for each in self._store.current.in_database or () if each.endswith(f".{domain}")
             ),
             was_unblocked=was_unblocked,
-            link_count=link_count,
-            has_other_spaces=bool(blocking_domain) and await self._analytics.has_other_spaces(),
-            disabled_count=await self._count_links(principal, disabled) if link_count != 0 else 0,
-            max_count=_MAX_COUNTED_LINKS,
-            typed=typed if blocking_domain or was_unblocked or not domain else domain,
+            has_other_spaces=bool(domain) and await self._analytics.has_other_spaces(),
+            typed=typed,
             errors={"domain": error_message(error)} if error else {},
             listed=listed[:_DOMAINS_ON_A_PAGE],
             with_redirects=[] if domain or start else await self._find_with_redirects(principal, listed),
@@ -174,6 +193,13 @@ class BlockedDomainsPage:
             reached = {each for link in page.links for each in self._links.blocked_domains_of(link)}
             return any(each == domain or each.endswith(f".{domain}") for each in reached)
         return False
+
+    async def _links_to(self, principal: Principal, domain: str) -> _DomainLinks:
+        total = await self._count_links(principal, LinkFilter(domain=domain)) if domain else 0
+        if total == 0:
+            return _DomainLinks(domain)
+        disabled = await self._count_links(principal, LinkFilter(domain=domain, state=DISABLED))
+        return _DomainLinks(domain, total, disabled or 0)
 
     async def _count_links(
         self, principal: Principal, selection: LinkFilter, limit: int = _MAX_COUNTED_LINKS

@@ -105,7 +105,9 @@ def dashboard_routes(
     activity = ActivityPage(links, credentials, account_history, public_url, now)
     undo = UndoPage(links, credentials, public_url, now)
     branding = BrandingPage(brands)
-    blocked = BlockedDomainsPage(blocked_domains, links, analytics, public_url, now)
+    blocked = BlockedDomainsPage(
+        blocked_domains, links, analytics, public_url, now, disable_links=changes.disable_domain
+    )
     routes = [
         language_route(sign_in),
         *sign_in.routes(),

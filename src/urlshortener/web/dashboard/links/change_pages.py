@@ -104,6 +104,13 @@ class ChangePages:
                 raise InvalidBody(message) from None
             return await self._show_failed(request, principal, FailedChange.from_form(message, dict(fields), codes))
 
+    async def disable_domain(self, request: Request, principal: Principal, domain: str, total: str) -> Response:
+        """Disable all links to a domain. Ask for confirmation if `total` is empty, or if more links match."""
+        form = {"action": "disable", **({"total": total} if total else {})}
+        return await self._apply(
+            principal, ListView(domain=domain), form, (), self._public_url.own_hosts(request.scope)
+        )
+
     async def _change(
         self, request: Request, principal: Principal, form: Mapping[str, str], codes: Sequence[str]
     ) -> Response:
