@@ -216,7 +216,7 @@ async def test_after_revoking_access_the_preview_is_shown_again(
     assert (await browser.get(follow(question, "Cancel"))).url == page.url
     fields = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', question.text))
     after = await browser.post(question.url, data={**fields, "confirmed": "yes"}, follow_redirects=True)
-    assert after.url == page.url and "still has access" not in after.text
+    assert str(after.url).startswith(str(page.url)) and "still has access" not in after.text
     assert ("This key no longer works." in after.text) == (name != ANA)
 
 

@@ -8,8 +8,9 @@ from unittest.mock import AsyncMock
 import httpx
 import pytest
 
-from tests.web.conftest import Clock
-from tests.web.dashboard.pages import ANA, hidden_fields, text_of
+from tests.web.conftest import Clock, Links
+from tests.web.dashboard.pages import ANA, hidden_fields, press, text_of
+from tests.web.dashboard.undo import create, preview
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.errors import StoreUnavailable
@@ -106,3 +107,18 @@ async def test_selected_keys_are_not_ignored_silently_if_the_person_is_already_r
     question = await ask(browser, people)
     await confirm(browser, question)
     assert "Check their keys" in text_of(await confirm(browser, question, *offered(question).values()))
+
+
+@pytest.mark.usefixtures("keys")
+async def test_the_undo_preview_confirms_a_removal_unless_its_url_is_forged(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = clock()
+    await create(links, clock, "cat", by=CREATOR)
+    page = await preview(browser, since, ANA)
+    assert "has been removed" not in text_of(await browser.get(f"{page.url}&removed=1"))
+    question = await press(browser, page, "Remove this person")
+    result = await confirm(browser, question, offered(question)["script"])
+    message = f"{ANA} has been removed. 1 API key has been revoked. Their changes have not been undone yet."
+    assert message in text_of(result)
+    assert "has been removed" not in text_of(await browser.get(result.url, headers={"Sec-Fetch-Site": "cross-site"}))

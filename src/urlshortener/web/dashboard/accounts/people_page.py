@@ -108,6 +108,8 @@ class PeoplePages:
         # The keys come first, so that the form can be sent again after an error.
         count = await self._keys.revoke_created_by(principal, person.email, key_ids)
         await self._people.remove(principal, person.id)
+        if form.get("since"):
+            return redirect(f"{return_url(person.email, form)}&removed=1&revoked={count}")
         result = {"removed": person.email, **({"revoked": count} if count else {})}
         return redirect(return_url(person.email, form) or f"{PEOPLE}?{urlencode(result)}")
 

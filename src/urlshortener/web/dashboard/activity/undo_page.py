@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 from enum import Enum
 from urllib.parse import quote, urlencode, urlsplit
 
+from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -22,7 +23,7 @@ from urlshortener.web.dashboard import UNDO
 from urlshortener.web.dashboard.activity.cursor import YEARS, format_change_cursor, parse_change_cursor
 from urlshortener.web.dashboard.activity.page import read_name
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
-from urlshortener.web.dashboard.forms import parse_count, read_fields, read_form
+from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields, read_form
 from urlshortener.web.dashboard.render import may_be_forged, reader_zone, redirect, render, show_progress, undo_url
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import translate
@@ -141,10 +142,13 @@ class UndoPage:
         shown = step.plans[: min(_count_that_fit(step, scope), _MAX_SHOWN_PLANS)]
         older = step.cursors[shown[-1].link.code] if len(shown) < len(step.plans) else step.next
         last_kept = await self._entries_before(scope.since, scope, 1)
+        result = QueryParams() if may_be_forged(request) else request.query_params
         return await render(
             "undo.html",
             name=scope.author,
             credentials=credentials,
+            is_removed="removed" in result and not credentials.people,
+            revoked_count=int(result["revoked"]) if COUNT.fullmatch(result.get("revoked", "")) else 0,
             since=scope.since,
             skip=_format_skipped(scope),
             skipped_codes=scope.skipped,
