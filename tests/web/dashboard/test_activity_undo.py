@@ -388,7 +388,7 @@ async def test_the_undo_includes_the_whole_latest_burst_of_changes(
         await save(browser, "cat", url=f"https://evil.example/{number}")
     page = await browser.get("/ui/activity?name=admin")
     preview = await browser.get(follow(page, "Undo several actions…"), follow_redirects=True)
-    assert "example.com/first" in text_of(preview).partition("Last action that will be kept")[0]
+    assert "example.com/first" in text_of(preview).partition("This will be undone")[2]
     assert "more actions just before" not in preview.text
 
     only_last = await browser.get("/ui/activity/undo", params={"name": "admin", "since": clock.at.isoformat()})

@@ -35,7 +35,8 @@ async def test_the_result_shows_the_restored_targets_and_leads_to_all_changes(
     for code in codes:
         await links.service.update(INTRUDER, code, Change(EVIL), NO_HOSTS)
     result = await confirm(browser, await preview(browser, since))
-    assert len(re.findall(rf"link\d\d Target: {GOOD}", text_of(result))) == 10 and "prize" not in result.text
+    assert len(re.findall(rf"link\d\d Target: {GOOD}", text_of(result))) == 10
+    assert f"prize disabled Target: {GOOD}" in text_of(result).partition("Disabled links")[2]
     changes = text_of(await browser.get(follow(result, "Show everything that the undo changed")))
     assert changes.count(f"After: {GOOD}") == 12 and "disabled prize" in changes
 
@@ -48,6 +49,16 @@ async def test_the_preview_shows_the_current_and_the_restored_value_of_each_fiel
     text = text_of(await preview(browser, since))
     assert "changed the title Now: “<b>Free” Will be: empty" in text
     assert "changed the tags Now: “b” Will be: “a”" in text
+
+
+@pytest.mark.parametrize(("count", "heading"), [(30, "30 links"), (60, "At least 50 links")])
+async def test_the_preview_begins_with_what_is_kept_and_counts_more_links_than_it_shows(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, count: int, heading: str
+) -> None:
+    since = await create(links, clock, "earlier", by=INTRUDER)
+    await create(links, clock, *(f"new{number}" for number in range(count)), by=INTRUDER)
+    text = text_of(await preview(browser, since))
+    assert re.search(f"Last action that will be kept .* earlier .* Will be disabled {heading}", text)
 
 
 async def toggle(browser: httpx.AsyncClient, page: httpx.Response, label: str) -> httpx.Response:

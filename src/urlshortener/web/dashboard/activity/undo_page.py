@@ -1,5 +1,6 @@
 """The page on which admins undo everything that a person or an API key has done after a time."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -59,6 +60,7 @@ class _Progress:
     incomplete: int
     review: Sequence[str]  # the codes of the first incomplete links
     examples: Sequence[str]  # the codes of the first links whose changes were undone
+    disabled_examples: Sequence[str]  # the codes of the first new links that were disabled
     cursor: ChangeCursor | None
 
     @classmethod
@@ -68,20 +70,23 @@ class _Progress:
         disabled, undone, incomplete = (parse_count(values.get(n, "0")) for n in ("disabled", "undone", "incomplete"))
         review = [code for name, code in fields if name == "review"][:_MAX_LISTED_FOR_REVIEW]
         examples = [code for name, code in fields if name == "example"][:_MAX_LISTED_AS_UNDONE]
-        return cls(disabled, undone, incomplete, review, examples, parse_change_cursor(values.get("cursor", "")))
+        disabled_examples = [code for name, code in fields if name == "new"][:_MAX_LISTED_AS_UNDONE]
+        cursor = parse_change_cursor(values.get("cursor", ""))
+        return cls(disabled, undone, incomplete, review, examples, disabled_examples, cursor)
 
     def after(self, step: UndoStep, review: Sequence[UndoPlan]) -> "_Progress":
         urgent = [plan.link.code for plan in review if plan.may_be_hijacked]
         others = [plan.link.code for plan in review if not plan.may_be_hijacked]
-        disabled = sum(plan.is_new for plan in step.plans) - sum(plan.is_new for plan in review)
         incomplete = {*urgent, *others}
+        disabled = [plan.link.code for plan in step.plans if plan.is_new and plan.link.code not in incomplete]
         undone = [plan.link.code for plan in step.plans if not plan.is_new and plan.link.code not in incomplete]
         return _Progress(
-            self.disabled + disabled,
+            self.disabled + len(disabled),
             self.undone + len(undone),
             self.incomplete + len(review),
             [*urgent, *self.review, *others][:_MAX_LISTED_FOR_REVIEW],
             [*self.examples, *undone][:_MAX_LISTED_AS_UNDONE],
+            [*self.disabled_examples, *disabled][:_MAX_LISTED_AS_UNDONE],
             step.next,
         )
 
@@ -89,8 +94,8 @@ class _Progress:
     def fields(self) -> Sequence[tuple[str, object]]:
         counts = [("disabled", self.disabled), ("undone", self.undone), ("incomplete", self.incomplete)]
         cursor = [("cursor", format_change_cursor(self.cursor))] if self.cursor else []
-        codes = [*(("review", code) for code in self.review), *(("example", code) for code in self.examples)]
-        return [*counts, *codes, *cursor]
+        codes = {"review": self.review, "example": self.examples, "new": self.disabled_examples}
+        return [*counts, *((name, code) for name in codes for code in codes[name]), *cursor]
 
 
 class UndoPage:
@@ -131,6 +136,7 @@ class UndoPage:
                 done=done,
                 links=links.values(),
                 undone_links=(await self._links.get_many(principal, done.examples)).values(),
+                disabled_links=(await self._links.get_many(principal, done.disabled_examples)).values(),
                 skipped_links=skipped_links.values(),
                 preview_url=_url(scope),
                 undo_author=UNDO_NAME_PREFIX + principal.name,
@@ -163,6 +169,7 @@ class UndoPage:
             splits_burst=any(scope.since - entry.change.changed_at <= _MAX_PAUSE for entry in last_kept),
             kept_links=await self._links.get_many(principal, [entry.code for entry in last_kept]),
             groups=_by_outcome(shown),
+            counts=Counter(_outcome(plan) for plan in step.plans if plan.link.code not in scope.skipped),
             is_first_page=cursor is None,
             has_activity=bool(step.cursors or last_kept),
             older_url=older and _url(scope, older),
