@@ -317,3 +317,10 @@ async def test_the_role_of_a_key_can_be_changed_until_it_is_revoked(browser: htt
     await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"})
     assert follow(await browser.get("/ui/keys"), "Links") == "/ui?created_by=key+Shop"
     assert "has been revoked" in text_of(await browser.post("/ui/keys", data={"change": key, "role": "admin"}))
+
+
+async def test_the_message_about_a_revoked_key_leads_to_its_links(browser: httpx.AsyncClient) -> None:
+    created = await browser.post("/ui/keys", data={"name": "Shop", "role": "creator"})
+    [key] = re.findall('name="change" value="([^"]*)"', created.text)
+    page = await browser.post("/ui/keys", data={"revoke": key, "confirmed": "yes"}, follow_redirects=True)
+    assert follow(page, "Show its links") == "/ui?created_by=key+Shop"
