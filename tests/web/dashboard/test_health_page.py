@@ -164,7 +164,8 @@ async def test_backup_commands_are_shown_only_if_they_support_the_databases(comm
     examine, waiting = AsyncMock(return_value=[]), AsyncMock(return_value=0)
     text = await show(HealthPage(examine, waiting, PROXIES, PublicUrl(PROXIES, ""), {}, backup_command=command))
     commands = re.findall("-m urlshortener ([a-z]+)", text)
-    assert commands == (["doctor", "backup", "restore"] if command else ["doctor"])
+    assert commands == (["backup", "restore", "doctor"] if command else ["doctor"])
+    assert "Create a backup" in text and ("Restore a backup" in text) == bool(command)
 
 
 async def test_the_page_shows_the_same_backup_command_as_its_check(tmp_path: Path) -> None:
