@@ -55,7 +55,7 @@ async def test_every_change_to_a_person_or_key_is_recorded(
     await keys.revoke(ADMIN, key.id)
     assert await entries(history) == [
         ("admin", Action.INVITED, ANA.name, "viewer"),
-        (ANA.name, Action.INVITATION_USED, ANA.name, None),
+        (ANA.name, Action.INVITATION_ACCEPTED, ANA.name, None),
         ("admin", Action.ROLE_CHANGED, ANA.name, "admin"),
         (ANA.name, Action.PASSWORD_CHANGED, ANA.name, None),
         (ANA.name, Action.KEY_CREATED, "key ci", "viewer"),

@@ -26,7 +26,9 @@ class Action(StrEnum):
     KEY_REVOKED = "key_revoked"
     INVITED = "invited"
     INVITED_AGAIN = "invited_again"  # the new link can be used to replace the person's password
-    INVITATION_USED = "invitation_used"  # to set a password
+    INVITATION_ACCEPTED = "invitation_accepted"  # the person has set their first password
+    RESET_LINK_USED = "reset_link_used"
+    INVITATION_USED = "invitation_used"  # earlier versions stored this for both of the above
     PASSWORD_CHANGED = "password_changed"  # noqa: S105 (not a password)
     ROLE_CHANGED = "role_changed"
     REMOVED = "removed"

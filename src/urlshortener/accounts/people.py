@@ -114,7 +114,8 @@ class People:
             return None
         password_hash = await hash_password(password)
         use = delete(sessions).where(*self._is_invitation(token)).returning(sessions.c.person_id)
-        change = AccountChange(self._now(), email, Action.INVITATION_USED, email)
+        action = Action.RESET_LINK_USED if await self.has_password(email) else Action.INVITATION_ACCEPTED
+        change = AccountChange(self._now(), email, action, email)
 
         async def work(connection: AsyncConnection) -> UUID | None:
             await _lock(connection, people.c.email == email)

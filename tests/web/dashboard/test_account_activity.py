@@ -7,7 +7,7 @@ import pytest
 from markupsafe import Markup
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.pages import follow, text_of
+from tests.web.dashboard.pages import ANA, PASSWORD, follow, text_of
 from tests.web.dashboard.undo import EVIL, INTRUDER, NO_HOSTS, confirm, create, preview
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.history import AccountChange, Action
@@ -109,3 +109,13 @@ async def test_undoing_ones_own_changes_does_not_warn_about_invited_colleagues(
     [collapsed] = re.findall("(?s)<details><summary>Did somebody else use your account.*?</details>", page.text)
     assert "colleague@example.org" in collapsed
     assert "Undo your changes since" in text_of(page)
+
+
+async def test_an_accepted_invitation_and_a_password_reset_have_different_sentences(
+    browser: httpx.AsyncClient, people: People, clock: Clock
+) -> None:
+    for _ in range(2):
+        await people.accept(await people.invite(ADMIN, ANA), PASSWORD)
+        clock.advance(minutes=1)
+    text = text_of(await browser.get("/ui/activity"))
+    assert re.search(f"{ANA} used a reset link to set a new password .* {ANA} accepted an invitation", text)

@@ -48,6 +48,8 @@ _ACCOUNT_ACTIONS: Mapping[str, Message] = {
     Action.KEY_REVOKED: Message("revoked %(account)s"),
     Action.INVITED: Message("invited %(account)s with the role %(role)s"),
     Action.INVITED_AGAIN: Message("created a new invitation or reset link for %(account)s"),
+    Action.INVITATION_ACCEPTED: Message("accepted an invitation and set a password"),
+    Action.RESET_LINK_USED: Message("used a reset link to set a new password"),
     Action.INVITATION_USED: Message("used an invitation or reset link to set a password"),
     Action.PASSWORD_CHANGED: Message("changed their password"),
     Action.ROLE_CHANGED: Message("changed the role of %(account)s to %(role)s"),
