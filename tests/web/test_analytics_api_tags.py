@@ -18,10 +18,12 @@ from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.principal import Role, admin_of
 from urlshortener.server.readiness import Readiness
+from urlshortener.web.api.analytics_schemas import TAG_LIMIT
 from urlshortener.web.auth import ApiKeyAuth
 
 PATH = "/api/v1/analytics"
 ROUTES = ["?", "/summary?", "/summary/series?", "/summary/breakdown?by=country&"]
+FILTERED_SERIES = "/summary/series?interval=day&country=DE&"
 IN_GERMANY, BOT = "84.200.1.0", "Googlebot/2.1"
 
 
@@ -156,6 +158,24 @@ async def test_the_period_of_a_tag_cannot_include_merged_months(client: httpx.As
     query = "tag=pets&interval=day" if "series" in route else "tag=pets"
     await get(client, f"{route}{query}&start=2026-09-01")
     assert problem(await client.get(f"{PATH}{route}{query}&start=2026-08-31")) == (422, "INVALID_PARAMETER", "start")
+
+
+@pytest.mark.parametrize("route", ["?", "/summary?", "/summary/breakdown?by=country&", FILTERED_SERIES])
+@pytest.mark.parametrize("dates", ["start=2001-01-01", "end=2026-08-01"])
+async def test_the_limit_of_a_tag_is_reported_first(client: httpx.AsyncClient, route: str, dates: str) -> None:
+    response = await client.get(f"{PATH}{route}tag=pets&{dates}")
+    assert "before 2026-09-01. For all-time counts, use GET /api/v1/analytics?tag=" in response.text
+
+
+async def test_an_unfiltered_series_also_names_the_limit_of_a_tag(client: httpx.AsyncClient) -> None:
+    assert "before 2026-09-01" in (await client.get(f"{PATH}/summary/series?tag=pets&start=2001-01-01")).text
+
+
+@pytest.mark.parametrize("route", ROUTES)
+async def test_the_description_of_start_names_the_limit_of_a_tag(client: httpx.AsyncClient, route: str) -> None:
+    operation = (await client.get("/openapi.json")).json()["paths"][PATH + route.partition("?")[0]]["get"]
+    [start] = [parameter for parameter in operation["parameters"] if parameter["name"] == "start"]
+    assert TAG_LIMIT in start["description"]
 
 
 async def test_a_previous_period_with_merged_months_is_left_out(client: httpx.AsyncClient) -> None:

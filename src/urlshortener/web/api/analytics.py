@@ -24,6 +24,7 @@ from urlshortener.links.tags import normalise_tag
 from urlshortener.principal import FIRST_SPACE, Role
 from urlshortener.web.api import openapi
 from urlshortener.web.api.analytics_schemas import (
+    TAG_LIMIT,
     Breakdown,
     Dimension,
     Explanation,
@@ -41,6 +42,7 @@ PATH = "/api/v1/analytics"
 
 _OFFSET = re.compile(r":[0-9.,]+[-+ \u2212](?!00:?00$)")  # an unescaped + is decoded as a space
 _USE_CODES = f"List the links with GET /api/v1/urls?tag=…, and then get their counts with GET {PATH}?code=…"
+_USE_ALL_TIME = f"For all-time counts, use GET {PATH}?tag=… without start and end."
 
 
 def _columns(model: Any) -> list[str]:
@@ -88,14 +90,12 @@ _Tag = Annotated[
     Query(description=f"Only links with this tag, except deleted ones. There must be at most {MAX_LINKS:,}."),
 ]
 _Codes = Annotated[list[str] | None, Query(max_length=100, description="Only these links, in this order.")]
-_FirstDay = Annotated[
-    _Day | None, Query(description="First day, in the service's time zone. Default: 30 days before the end.")
-]
+_START = "First day, in the service's time zone. Default: 30 days before the end."
+_START_OR_ALL_TIME = "First day. Default: 30 days before the end. Without start and end, all clicks are counted."
+_FirstDay = Annotated[_Day | None, Query(description=_START)]
+_FirstDayOfTag = Annotated[_Day | None, Query(description=f"{_START} {TAG_LIMIT}")]
+_FirstDayOrAllTime = Annotated[_Day | None, Query(description=_START_OR_ALL_TIME)]
 _EndDay = Annotated[_Day | None, Query(description="The day after the last day. Default: tomorrow.")]
-_FirstDayOrAllTime = Annotated[
-    _Day | None,
-    Query(description="First day. Default: 30 days before the end. Without start and end, all clicks are counted."),
-]
 _By = Annotated[Dimension, Query(description="What to break the clicks down by. `source` is the referrer.")]
 
 
@@ -124,7 +124,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         offset: Annotated[int, Query(ge=0, le=1_000_000_000, description="How many links to skip.")] = 0,
         code: _Codes = None,
         tag: _Tag = None,
-        start: _FirstDayOrAllTime = None,
+        start: Annotated[_Day | None, Query(description=f"{_START_OR_ALL_TIME} {TAG_LIMIT}")] = None,
         end: _EndDay = None,
     ) -> LinkAnalyticsPage:
         """List links by `access_count`, highest first.
@@ -156,7 +156,9 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
         return LinkAnalyticsPage(sorted(links, key=lambda link: -link.access_count), total)
 
     @router.get("/summary", responses=problems(401, 404, 422, 503))
-    async def get_summary(request: Request, start: _FirstDay = None, end: _EndDay = None, tag: _Tag = None) -> Summary:
+    async def get_summary(
+        request: Request, start: _FirstDayOfTag = None, end: _EndDay = None, tag: _Tag = None
+    ) -> Summary:
         """Get the total counts of all links, or of the links with a tag, in a period.
 
         `clicks` is the number that the dashboard shows as “Clicks by people”. `access_count` also includes bots.
@@ -183,7 +185,7 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
 
     @router.get("/summary/breakdown", responses=problems(401, 404, 422, 503))
     async def get_summary_breakdown(
-        request: Request, by: _By, start: _FirstDay = None, end: _EndDay = None, tag: _Tag = None
+        request: Request, by: _By, start: _FirstDayOfTag = None, end: _EndDay = None, tag: _Tag = None
     ) -> Breakdown:
         """Get the clicks on all links, or on those with a tag, by source, country, browser, system, device or city.
 
@@ -236,12 +238,14 @@ def analytics_router(analytics: AnalyticsService, explainer: CountExplainer) -> 
 
 def _period(calendar: Calendar, start: date | None, end: date | None, tag: str | None) -> Period:
     """Return the requested period. With a tag, it must not include merged months. Raises InvalidParameter."""
-    period, first = calendar.period(start, end), calendar.first_single_day
-    if tag is None or period.start >= first:
-        return period
-    if start is None and period.end > first:
-        return Period(first, period.end)
-    raise InvalidParameter(f"If tag is set, the period must not begin before {first}. {_USE_CODES}", "start")
+    if tag is None:
+        return calendar.period(start, end)
+    first = max(calendar.first_single_day, calendar.first_day)
+    if (start and start < first) or (end and end <= first and not start):
+        advice = f"{_USE_ALL_TIME} For an earlier period, use code instead of tag."
+        raise InvalidParameter(f"If tag is set, the period must not begin before {first}. {advice}", "start")
+    period = calendar.period(start, end)
+    return Period(max(period.start, first), period.end)
 
 
 async def _counted_links(analytics: AnalyticsService, request: Request, tag: str | None) -> str | LinkGroup:
@@ -312,7 +316,8 @@ async def _find_series(analytics: AnalyticsService, code: str | LinkGroup, query
         )
     if len(query.values) > 1 or query.interval != "day":
         raise InvalidParameter("Use only one filter, such as country=DE, and interval=day.", query.values[-1][0])
-    period = analytics.calendar.period(*_days(start, end, zone))
+    tag = code.tag if isinstance(code, LinkGroup) else None
+    period = _period(analytics.calendar, *_days(start, end, zone), tag)
     before = Period(period.start - (period.end - period.start), period.start) if query.previous else None
     return Series.of("day", await analytics.value_series(code, *query.values[0], period, before=before))
 

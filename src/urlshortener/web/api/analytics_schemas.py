@@ -23,7 +23,13 @@ _PREVIOUS = (
     "The previous period. Omitted if its counts were deleted. It has whole days, while the dashboard compares a period "
     "that includes today only up to the current time of day."
 )
-_START = "A time with a time zone, or a date. Default: 24 hours before the end, or 30 days for interval=day."
+TAG_LIMIT = (
+    "The period of a tag must not include days that were merged into months, by default after 60 days. For the "
+    "all-time counts of a tag, use `GET /api/v1/analytics?tag=…` without start and end."
+)
+_START = (
+    f"A time with a time zone, or a date. Default: 24 hours before the end, or 30 days for interval=day. {TAG_LIMIT}"
+)
 _END = "A time with a time zone, or a date (exclusive). Default: now."
 
 
