@@ -14,10 +14,7 @@ from urlshortener.link_key import is_link_key
 from urlshortener.messages import Message, plural
 
 _UNAVAILABLE = "unavailable"
-_NOT_COUNTED = Message(
-    "Not counted: pages that a browser loads in advance, and programs that check links without opening them (HEAD "
-    "requests). Other tools may count differently."
-)
+_NOT_COUNTED = Message("Not counted: pages that a browser loads in advance, and link checks (HEAD requests).")
 _STORE_FAILURES = {
     "links": Message("The links database is unavailable."),
     "events": Message("The message broker is unavailable."),
@@ -132,11 +129,17 @@ class CountExplainer:
         )
 
     async def describe(self, code: str | None) -> Sequence[str]:
-        """Return sentences that explain the count of a link or, without a code, of several links. Raises NotFound."""
-        if code is not None:
-            return (await self.explain(code)).notes
+        """Return sentences that explain the count of an existing link or, without a code, of several links.
+
+        Unlike the notes of `explain`, they have no all-time counts, so they apply to any period.
+        """
         counts = await self._read_counts(None)
-        return _notes(counts, self._states_after(counts))
+        stores = self._states_after(counts)
+        try:
+            link = None if code is None else await self._resolve(code)
+        except StoreUnavailable:
+            link, stores["links"] = None, _UNAVAILABLE
+        return _notes(counts, stores, _describe_link(link, self._now()))
 
     async def _read_counts(self, code: str | None) -> _Counts:
         """Read until the first failure, because each further attempt could take seconds."""

@@ -4,6 +4,7 @@ import csv
 import re
 from collections.abc import Mapping
 from datetime import timedelta
+from unittest.mock import AsyncMock
 
 import httpx
 import pytest
@@ -11,7 +12,7 @@ import pytest
 from tests.web.conftest import Clock, access_event
 from tests.web.dashboard.imports import check
 from tests.web.dashboard.pages import figures, follow, shorten, text_of
-from urlshortener.analytics.service import MAX_RANKED_LINKS
+from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.web.dashboard.clicks.comparison import MAX_LINKS_WITH_PREVIOUS
 
@@ -86,7 +87,7 @@ async def test_the_download_has_more_links_than_the_table(
     await create_clicked_links(browser, stats, clock, clicks)
     await stats.record([access_event(f"link{n}", 100 + n, clock.at - timedelta(hours=25)) for n in range(2)])
     page = await browser.get(path, params={"period": "today"})
-    table = await browser.get(follow(page, "Clicks by campaign source and day"))
+    table = await browser.get(follow(page, "Clicks by campaign source, in total and by day"))
     assert list(csv.reader(table.text.removeprefix("\ufeff").splitlines())) == [
         ["utm_source", "clicks", "previous_clicks", "2026-11-23"],
         ["mail", str(MAX_RANKED_LINKS), previous[0], str(MAX_RANKED_LINKS)],
@@ -178,31 +179,44 @@ async def test_the_trend_of_a_source_includes_all_its_links(
     clicks = {"utm_source=radio": 25, "utm_source=mail": 20, "utm_source=Mail": 10, "a&utm_source=mail": 0, "a": 1}
     await create_clicked_links(browser, stats, clock, clicks)
     await create_last_weeks_clicks(stats, clock, 50, 5, 5, 10, 2)
-    page = await browser.get(follow(await browser.get("/ui/tags/sale?period=7d"), "Show the trend of each source"))
-    assert sources(page) == [("mail", "30"), ("radio", "25"), ("Without a source", "1")]
-    assert "mail30 20 +50% radio25 50 -50% Without a source1 2 –" in text_of(page)
+    tag = await browser.get("/ui/tags/sale?period=7d")
+    for page in (tag, await browser.get(follow(tag, "Show the trend of each link"))):
+        assert sources(page) == [("mail", "30"), ("radio", "25"), ("Without a source", "1")]
+        assert "mail30 20 +50% radio25 50 -50% Without a source1 2 –" in text_of(page)
 
 
 @pytest.mark.parametrize(("path", "count"), [("/ui/tags/sale", MAX_LINKS_WITH_PREVIOUS + 1), ("/ui/clicks", 2)])
-async def test_trends_of_sources_are_not_offered_if_they_could_leave_out_links(
+async def test_trends_of_sources_are_not_shown_if_they_could_leave_out_links(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str, count: int
 ) -> None:
     await create_clicked_links(browser, stats, clock, {f"utm_source={number}": 1 for number in range(count)})
     await create_last_weeks_clicks(stats, clock, 1)
-    text = text_of(await browser.get(path, params={"period": "7d"}))
-    assert "Show the trend of each source" not in text
+    page = await browser.get(path, params={"period": "7d"})
+    text = text_of(page)
+    assert "Campaign source (UTM)" in text and "by-source" not in page.text
     assert ("Show the trend of each link" if count == 2 else "Show the trends of these 10 links") in text
 
 
-async def test_sources_with_one_link_each_have_no_table_of_trends(
+async def test_sources_with_one_link_each_have_trends_only_on_the_page_of_the_tag(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
 ) -> None:
     await create_clicked_links(browser, stats, clock, {"utm_source=mail": 2, "utm_source=radio": 1})
     await create_last_weeks_clicks(stats, clock, 1, 1)
     page = await browser.get("/ui/tags/sale?period=7d")
-    assert "#by-source" not in page.text and "Show the trend of each source" not in page.text
+    assert "mail2 1 – radio1 1 –" in text_of(page)
     text = text_of(await browser.get(follow(page, "Show the trend of each link")))
     assert "radio" in text and "Campaign source" not in text
+
+
+async def test_sources_have_no_trends_with_a_filter_or_if_reading_them_fails(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_source=mail": 2, "utm_source=radio": 1})
+    await create_last_weeks_clicks(stats, clock, 1, 1)
+    filtered = await browser.get("/ui/tags/sale?period=7d&source=direct")
+    monkeypatch.setattr(AnalyticsService, "previous_clicks", AsyncMock(side_effect=TimeoutError))
+    for page in (filtered, await browser.get("/ui/tags/sale?period=7d")):
+        assert sources(page) == [("mail", "2"), ("radio", "1")] and "by-source" not in page.text
 
 
 async def test_a_single_source_has_no_table_of_trends(
@@ -211,7 +225,7 @@ async def test_a_single_source_has_no_table_of_trends(
     await create_clicked_links(browser, stats, clock, {"utm_source=mail": 1, "a&utm_source=mail": 1})
     await create_last_weeks_clicks(stats, clock, 1)
     page = await browser.get("/ui/tags/sale?period=7d")
-    assert "Show the trend of each source" not in text_of(page)
+    assert "by-source" not in page.text
     assert "Campaign source" not in text_of(await browser.get(follow(page, "Show the trend of each link")))
 
 

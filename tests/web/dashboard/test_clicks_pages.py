@@ -26,6 +26,7 @@ async def test_a_filtered_page_labels_the_tables_that_the_filter_does_not_apply_
     assert "Most clicked links without the filter" not in text_of(filtered)
     shown_at_once = filtered.text.partition('<details id="unfiltered">')[0]
     assert re.findall("<caption>([^<]+)", shown_at_once) == ["Most clicked links", "Referrer"]
+    assert "cannot be filtered" in filtered.text.partition("<caption>")[0]
     [url] = re.findall('href="([^"]*)" aria-label="Remove the filter', filtered.text)
     unfiltered = await campaign.get(html.unescape(url))
     assert "Country" in text_of(unfiltered) and "Country without the filter" not in text_of(unfiltered)
@@ -73,9 +74,25 @@ async def test_a_page_says_if_it_has_extended_the_chosen_dates(
 async def test_the_page_names_the_days_of_the_previous_period(campaign: httpx.AsyncClient) -> None:
     ended = text_of(await campaign.get("/ui/clicks?from=2026-11-20&to=2026-11-22"))
     assert "Previous period: Nov 17 – 19, 2026" in ended
-    assert "up to the current time" not in ended
+    assert ", until" not in ended
     today = text_of(await campaign.get("/ui/clicks?period=today"))
-    assert "Previous period: Nov 22, 2026" in today and "up to the current time" in today
+    assert "Previous period: Nov 22, 2026, until 10:15" in today
+
+
+@pytest.mark.parametrize(
+    ("minutes", "query", "end"),
+    [
+        (20, "", ", until 10:30."),
+        (13 * 60 + 50, "", "."),
+        (0, "&zone=Asia/Tokyo", ", until 19:15 (Asia/Tokyo)."),
+    ],
+)
+async def test_the_previous_period_ends_with_the_current_quarter_hour(
+    campaign: httpx.AsyncClient, clock: Clock, minutes: int, query: str, end: str
+) -> None:
+    clock.advance(minutes=minutes)
+    page = await campaign.get(f"/ui/links/cat?period=30d{query}")
+    assert f"no clicks in the previous period: Sep 25 – Oct 24, 2026{end}" in text_of(page)
 
 
 async def test_the_explanation_derives_the_number_of_the_period(
@@ -83,7 +100,15 @@ async def test_the_explanation_derives_the_number_of_the_period(
 ) -> None:
     await stats.record([access_event("cat", number, clock.at, user_agent="curl/8.0") for number in (100, 101)])
     page = await campaign.get("/ui/links/cat?period=7d&why=1")
-    assert "in this period9 Bots− 2 Clicks by people= 7" in text_of(page)
+    assert "in this period9 Bots, such as link previews and curl− 2 Clicks by people= 7" in text_of(page)
+    assert page.text.count("curl") == 1
+
+
+async def test_the_explanation_leaves_out_points_that_do_not_apply(campaign: httpx.AsyncClient) -> None:
+    await shorten(campaign, "https://example.com/", code="new")
+    text = text_of(await campaign.get("/ui/links/new?why=1"))
+    assert "curl" in text and "Repeated clicks" not in text and "no trend" not in text
+    assert "Repeated clicks" in text_of(await campaign.get("/ui/links/cat?period=7d&why=1"))
 
 
 async def test_a_link_that_was_never_clicked_has_only_one_figure(campaign: httpx.AsyncClient) -> None:

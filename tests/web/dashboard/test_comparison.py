@@ -153,7 +153,7 @@ async def test_no_comparison_is_offered_if_the_previous_days_have_been_merged(
 async def test_the_page_says_if_the_previous_period_has_no_clicks(browser: httpx.AsyncClient) -> None:
     notice = "There were no clicks in the previous period"
     today = await browser.get(f"{CAT_AND_DOG}&period=today")
-    assert f"{notice}: Nov 22, 2026, up to the current time of day." in today.text
+    assert f"{notice}: Nov 22, 2026, until 10:15." in today.text
     assert f"{notice}: Nov 21, 2026." in (await browser.get(f"{CAT_AND_DOG}&from=2026-11-22&to=2026-11-22")).text
     assert notice not in (await browser.get(f"{CAT_AND_DOG}&period=7d")).text
 

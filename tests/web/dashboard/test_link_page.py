@@ -159,7 +159,8 @@ async def test_the_previous_period_is_drawn_only_if_its_first_half_has_clicks(
     await stats.record([access_event("cat", n, clock.at - timedelta(days=days_ago)) for n in range(30)])
     page = await browser.get("/ui/links/cat?period=7d")
     assert ('class="previous"' in page.text) == is_drawn
-    assert ("is not drawn, because it had no clicks before Nov 14." in text_of(page)) != is_drawn
+    assert "Previous period: Nov 10 – 16, 2026, until 10:15" in text_of(page)
+    assert ("Its clicks only began on Nov 14, so there is no trend yet." in text_of(page)) != is_drawn
 
 
 async def test_a_previous_period_that_is_not_drawn_does_not_affect_the_scale(
@@ -184,7 +185,7 @@ async def test_there_is_no_percentage_if_clicks_began_late_in_the_previous_perio
     shown = figures(await browser.get("/ui/links/cat?period=7d"))
     assert (shown["Clicks by people"], shown["Previous period"]) == (expected, "30")
     explained = text_of(await browser.get("/ui/links/cat?period=7d&why=1"))
-    assert ("No percentage is shown" in explained) == ("%" not in expected)
+    assert explained.count("no trend") == (0 if "%" in expected else 1)
 
 
 async def test_clicks_that_came_later_in_the_period_before_are_not_compared(

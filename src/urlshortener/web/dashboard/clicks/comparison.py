@@ -3,9 +3,10 @@
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 
-from urlshortener.analytics.calendar import Period
+from urlshortener.analytics.access_record import QUARTER_HOUR_US, first_quarter_hour
+from urlshortener.analytics.calendar import Calendar, Period
 from urlshortener.analytics.service import AnalyticsService, Series
 from urlshortener.analytics.time_series import Interval
 from urlshortener.web.dashboard import chart
@@ -19,15 +20,6 @@ MAX_LINKS_WITH_PREVIOUS = 10
 """Larger comparisons leave out the previous period. With 25 links, reading it made the page 33 % slower."""
 
 _MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
-
-
-@dataclass(frozen=True, slots=True)
-class Trend:
-    """The clicks by people on several links together, in a period and in the previous one."""
-
-    clicks: int
-    previous: int
-    change: str  # see `format_change`
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,12 +46,6 @@ class Comparison:
     def late_starts(self) -> Collection[str]:
         """The codes of the links that have no trend because their clicks began late in the previous period."""
         return {code for code, counts in self.previous.items() if _starts_late(counts)}
-
-    def trend_of(self, codes: Collection[str]) -> Trend:
-        """Add up the clicks of some of the links. The previous period must be known."""
-        clicks = sum(self.totals[code] for code in codes)
-        previous = [sum(day) for day in zip(*(self.previous[code] for code in codes), strict=True)]
-        return Trend(clicks, sum(previous), format_change(clicks, previous, "day"))
 
     @property
     def scale(self) -> int:
@@ -131,6 +117,18 @@ def format_late_start(daily_clicks: Sequence[int], period: Period | None, today:
     position = next(position for position, count in enumerate(daily_clicks) if count)
     day = period.start + timedelta(days=position)
     return format_date(day, DAY_AND_MONTH) if (today - day).days < 365 else format_date(day)
+
+
+def format_cutoff(calendar: Calendar, period: Period, before: Period | None) -> str:
+    """Return the time until which the last day of `before` is counted, such as `03:30`. Empty if all of it counts.
+
+    The time is rounded up, because clicks are counted in 15-minute buckets.
+    """
+    if before is None:
+        return ""
+    next_bucket = first_quarter_hour(calendar.end_of_comparison(period, before))
+    end = datetime.fromtimestamp(next_bucket * QUARTER_HOUR_US / 1e6, calendar.zone)
+    return f"{end:%H:%M}" if end.date() < before.end else ""
 
 
 def days_in_first_half(days: int) -> int:

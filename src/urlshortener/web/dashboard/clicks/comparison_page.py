@@ -1,6 +1,5 @@
 """The page that compares the clicks on several links."""
 
-from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import date, timedelta
@@ -16,16 +15,16 @@ from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import COMPARE
-from urlshortener.web.dashboard.clicks.comparison import Comparison, Trend, days_in_first_half
+from urlshortener.web.dashboard.clicks.comparison import Comparison, days_in_first_half, format_cutoff
 from urlshortener.web.dashboard.clicks.downloads import MAX_DOWNLOAD_SECONDS, csv_download
 from urlshortener.web.dashboard.clicks.part import refresh, with_version
 from urlshortener.web.dashboard.clicks.reader import ClicksReader, format_period, time_limit
+from urlshortener.web.dashboard.clicks.source_trends import trends_by_source
 from urlshortener.web.dashboard.clicks.tables import clicked_links, table_by_link, time_columns
 from urlshortener.web.dashboard.clicks.view import ALL_TIME, PERIODS, View
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, ListView
 from urlshortener.web.dashboard.render import is_partial, reader_zone, render, render_text
-from urlshortener.web.dashboard.utm_parameters import SourceNames
 from urlshortener.web.public_url import PublicUrl
 
 MAX_COMPARED_LINKS = LINKS_ON_A_PAGE
@@ -113,12 +112,13 @@ class ComparisonPage:
             shown=shown,
             suggests_week=shown and view.period == "30d" and await self._last_week_has_more_trends(view, shown),
             links=links,
-            sources=_trends_by_source(shown, links) if shown and shown.previous_total else {},
+            sources=trends_by_source(shown.totals, shown.previous, links) if shown and shown.previous_total else {},
             new_codes=[code for code in without_previous if before and self._is_new(links[code], period, before)],
             has_missing_links=has_missing_links,
             period=period,
             dates=format_period(period),
             previous_dates=before and format_period(before),
+            cutoff=format_cutoff(self._analytics.calendar, period, before),
             zone=reader_zone(request),
         )
         return with_version(part)
@@ -153,12 +153,3 @@ class ComparisonPage:
             )
             table = await table_by_link(clicked, time_columns(period, self._analytics.calendar.first_single_day))
         return csv_download(table, ["clicks", "by", "link"], period, self._analytics.calendar.zone)
-
-
-def _trends_by_source(shown: Comparison, links: Mapping[str, Link]) -> Mapping[str, Trend]:
-    """Return the trend of each `utm_source`, most clicks first. The key is empty for links without a source."""
-    codes, names = defaultdict[str, list[str]](list), SourceNames()
-    for code in shown.totals:
-        codes[names.of(links[code])].append(code)
-    trends = {source: shown.trend_of(each) for source, each in codes.items()}
-    return dict(sorted(trends.items(), key=lambda item: -item[1].clicks))

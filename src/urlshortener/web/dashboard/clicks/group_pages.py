@@ -28,6 +28,7 @@ from urlshortener.web.dashboard import ALL_CLICKS, TAGS
 from urlshortener.web.dashboard.clicks.downloads import MAX_DOWNLOAD_SECONDS, csv_download, download_clicks
 from urlshortener.web.dashboard.clicks.part import refresh, render_clicks, render_totals
 from urlshortener.web.dashboard.clicks.reader import ClicksReader, format_period, time_limit
+from urlshortener.web.dashboard.clicks.source_trends import read_source_trends
 from urlshortener.web.dashboard.clicks.tables import (
     clicked_links,
     links_with_totals,
@@ -184,7 +185,8 @@ class GroupPages:
         clicks, explanation = await asyncio.gather(self._clicks.read(view, subject), self._clicks.explain(view))
         links = await find_links(self._links, principal, clicks.top_links if clicks else ())
         other_view = self._clicks.in_other_zone(view, zone)
-        part = await render_clicks(view, clicks, explanation, zone, other_view=other_view, links=links)
+        trends = await read_source_trends(self._analytics, clicks, links) if clicks else {}
+        part = await render_clicks(view, clicks, explanation, zone, other_view=other_view, links=links, trends=trends)
         return await self._respond(request, principal, view, group, part=part, links=links)
 
     async def _show_totals(self, request: Request, principal: Principal, view: View, group: LinkGroup) -> Response:

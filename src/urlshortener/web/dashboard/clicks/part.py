@@ -9,6 +9,7 @@ from starlette.responses import Response
 
 from urlshortener.links.link import Link
 from urlshortener.web.dashboard.clicks.reader import Clicks
+from urlshortener.web.dashboard.clicks.source_trends import Trend
 from urlshortener.web.dashboard.clicks.view import View
 from urlshortener.web.dashboard.render import html_response, render_text
 from urlshortener.web.dashboard.utm_parameters import clicks_by_source
@@ -23,13 +24,14 @@ async def render_clicks(
     other_view: View,
     target_changes: Mapping[str, int] | None = None,
     links: Mapping[str, Link] | None = None,
+    trends: Mapping[str, Trend] | None = None,
     short_url: str = "",
 ) -> str:
     """Return the part as HTML, with a hash of its content.
 
     `other_view` is the same view in the other time zone (`ClicksReader.in_other_zone`). `target_changes` is the result
-    of `find_target_changes`. `links` has the link of the page, or the most clicked links, by code. `short_url` is shown
-    as a link if there are no clicks yet.
+    of `find_target_changes`. `links` has the link of the page, or the most clicked links, by code. `trends` is the
+    result of `read_source_trends`. `short_url` is shown as a link if there are no clicks yet.
     """
     part = await render_text(
         "clicks.html",
@@ -40,6 +42,7 @@ async def render_clicks(
         zone=zone,
         target_changes=target_changes or {},
         links=links or {},
+        trends=trends,
         short_url=short_url,
         by_source=clicks_by_source(clicks.top_links if clicks else {}, links or {}),
     )

@@ -26,7 +26,8 @@ from urlshortener.clock import find_zone
 from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import chart
-from urlshortener.web.dashboard.clicks.comparison import Comparison, format_change, format_late_start, read_comparison
+from urlshortener.web.dashboard.clicks import comparison
+from urlshortener.web.dashboard.clicks.comparison import Comparison, format_change, format_cutoff, format_late_start
 from urlshortener.web.dashboard.clicks.time_axis import MAX_POINTS, TimeAxis, by_month
 from urlshortener.web.dashboard.clicks.view import PERIODS, View, days_of
 from urlshortener.web.translation import format_range
@@ -54,6 +55,7 @@ class Clicks:
     all_time: AllTime | None  # None if there are too many links to add up
     period: Period
     before: Period | None  # the period to compare with
+    cutoff: str  # the time until which the last day of `before` is counted; empty for the whole day
     series: Series
     interval: Interval
     graph: Series  # like `series`, but by month if there are many days
@@ -248,7 +250,7 @@ class ClicksReader:
         """Compare the clicks on existing links. Return None while they cannot be read."""
         try:
             async with asyncio.timeout(_MAX_SECONDS):
-                return await read_comparison(self._analytics, codes, period, before)
+                return await comparison.read_comparison(self._analytics, codes, period, before)
         except (Unavailable, TimeoutError):
             return None
 
@@ -302,6 +304,7 @@ class ClicksReader:
             all_time,
             period,
             before,
+            format_cutoff(dataclasses.replace(self._calendar, zone=zone), period, before),
             series,
             interval,
             by_month(series, zone) if is_by_month else series,
