@@ -194,6 +194,14 @@ async def test_a_repeated_row_with_a_code_has_one_message_and_is_skipped(browser
         assert "1 link created 1 repeated row was skipped." in text_of(result)
 
 
+async def test_leaving_out_a_skipped_copy_needs_no_other_preview(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, "url,code" + "\nexample.com/a,ant" * 3)
+    fields = [*TableForm(page.text).fields, ("leave_out", "1")]
+    checked = await send(browser, fields, check="yes")
+    for each in (fields, TableForm(checked.text).fields):
+        assert [row["code"] for row in await create(browser, each)] == ["ant"]
+
+
 async def test_a_copy_does_not_get_a_code_that_two_different_rows_have(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code\nexample.com/a,ant\nexample.com/a,ant\nexample.com/b,ANT\nexample.com/c,cat")
     assert "cannot be created yet: row 2, row 4." in text_of(page)

@@ -55,7 +55,7 @@ async def show_preview(
         row_numbers=table.numbers,
         repeated=table.repeated_rows,
         copies=sorted(table.copies),
-        copies_checksum=table.copies_checksum,
+        copies_checksum=await asyncio.to_thread(lambda: table.copies_checksum),
         copies_changed=copies_changed,
         repeated_without_code=_repeated_without_code(table, findings),
         filled_columns=await asyncio.to_thread(lambda: table.with_left_out_cells().filled_columns),

@@ -212,8 +212,10 @@ class LinkTable:
 
     @property
     def copies_checksum(self) -> str:
-        """Identifies the rows in `copies` by their numbers."""
-        numbers = sorted(self.numbers[position] for position in self.copies)
+        """Identifies the rows in `copies` by their numbers. Leaving out a copy does not change it."""
+        all_copies = self.with_left_out_cells().copies if self.left_out else ()
+        left_out = {position for position in all_copies if self.numbers[position] in self.left_out}
+        numbers = sorted(self.numbers[position] for position in self.copies | left_out)
         return f"{zlib.crc32(str(numbers).encode()):x}"
 
     def without(self, positions: Container[int]) -> "LinkTable":
