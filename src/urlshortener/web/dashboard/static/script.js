@@ -249,8 +249,8 @@ function editedFields(form) {
 }
 
 const isUnfinished = () => isSendingForm() || Boolean(document.querySelector("form[hx-trigger^=load] progress"));
-const hasUnsavedInput = () => isUnfinished() || editedFields(".settings").length > 0
-  || Boolean(document.querySelector(".cells, .while-sending") || document.querySelector("#table, #new_target")?.value);
+const hasUnsavedInput = () => isUnfinished() || editedFields(":is(.settings, #target-form)").length > 0
+  || Boolean(document.querySelector(".cells, .while-sending") || document.querySelector("#table")?.value);
 const confirmLeaving = () => confirm(isUnfinished() ? texts().unfinished : texts().discard);
 
 let mayDiscard = false;
