@@ -414,7 +414,7 @@ def test_the_preview_of_a_wide_table_shows_whole_cells_and_errors(
         page.goto(f"{pages_of(system)}/ui/import")
         page.locator("#table").fill(table)
         page.get_by_role("button", name="Preview the import").click()
-        expect(page.get_by_role("button", name="Update 1 existing link")).to_be_visible()
+        expect(page.get_by_label("Update it with this row")).to_be_visible()
         cut_off = "fields => fields.filter(each => each.scrollWidth > each.clientWidth).map(each => each.value)"
         assert page.locator(".cells input").evaluate_all(cut_off) == []
         assert page.locator(".cells .check").first.evaluate("label => label.offsetWidth") < 250

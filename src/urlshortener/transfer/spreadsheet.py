@@ -30,8 +30,8 @@ _UTM_COLUMNS = {f"{name}_in_url": name for name in EXPORTED_UTM_PARAMETERS}
 # Columns that an export or an error file contains in addition to the fields of a new link.
 _IGNORED = {"id", "created", "createdat", "datecreated", "updatedat", "clicks", "lastclickat", "error"}
 _IGNORED.update(map(plain_name, _UTM_COLUMNS))
-_TRUE = {"true", "yes", "1", "wahr", "vrai", "verdadero", "verdadeiro", "vero", "waar"}
-_FALSE = {"false", "no", "0", "falsch", "faux", "falso", "onwaar"}
+TRUE_WORDS = {"true", "yes", "1", "wahr", "vrai", "verdadero", "verdadeiro", "vero", "waar"}
+FALSE_WORDS = {"false", "no", "0", "falsch", "faux", "falso", "onwaar"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,9 +163,9 @@ def _tags(text: str, _: tzinfo) -> list[str]:
 
 
 def _yes_or_no(text: str, _: tzinfo) -> bool:
-    if text.lower() not in _TRUE | _FALSE:
+    if text.lower() not in TRUE_WORDS | FALSE_WORDS:
         raise ValueError(Message("must be true or false."))
-    return text.lower() in _TRUE
+    return text.lower() in TRUE_WORDS
 
 
 def _start(text: str, zone: tzinfo) -> datetime:

@@ -17,12 +17,18 @@ class TableForm(HTMLParser):
     def __init__(self, page: str) -> None:
         super().__init__()
         self.fields: Fields = []
+        self._select = ""
         self.feed(page.partition('action="/ui/import"')[2])
 
     def handle_starttag(self, tag: str, attributes: list[tuple[str, str | None]]) -> None:
         given = dict(attributes)
-        if tag == "input" and given.get("name") and (given.get("type") != "checkbox" or "checked" in given):
-            self.fields.append((given["name"] or "", given.get("value") or ""))
+        name, value = given.get("name") or "", given.get("value") or ""
+        if tag == "input" and name and (given.get("type") not in ("checkbox", "radio") or "checked" in given):
+            self.fields.append((name, value))
+        elif tag == "select":
+            self._select = name
+        elif tag == "option" and "selected" in given and not self._select.startswith("column-"):  # tests add these
+            self.fields.append((self._select, value))
 
 
 async def send(browser: httpx.AsyncClient, fields: Fields, **others: str) -> httpx.Response:
@@ -50,10 +56,16 @@ async def finish(browser: httpx.AsyncClient, page: httpx.Response, fields: Field
     return await send(browser, fields or TableForm(page.text).fields, finish=value)
 
 
+def choose(page: httpx.Response, action: str, fields: Fields | None = None, row: str = r"\d+") -> Fields:
+    """Select this action in the rows that conflict with an existing link."""
+    chosen = dict(re.findall(f'name="(choice-{row})" value="({action} [^"]*)"', page.text))
+    return [(name, chosen.get(name, text)) for name, text in fields or TableForm(page.text).fields]
+
+
 async def update(browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None) -> httpx.Response:
-    """Press the button that updates existing links."""
+    """Choose to update all existing links, and press the button."""
     [keys] = re.findall('name="update" value="([^"]*)"', page.text)
-    return await send(browser, fields or TableForm(page.text).fields, update=keys)
+    return await send(browser, choose(page, "update", fields), update=keys)
 
 
 def codes_in(page: httpx.Response) -> list[str]:

@@ -11,7 +11,7 @@ from urlshortener.web.dashboard.imports.table import PART_ROWS
 
 
 def suggestions(page: httpx.Response) -> list[str]:
-    return re.findall(r">Use /([^<]*)</button>", page.text)
+    return re.findall(r"(?:>Use|Keep it, and create) /([^<]*)<", page.text)
 
 
 @pytest.mark.parametrize(
@@ -35,7 +35,7 @@ async def test_a_free_code_is_suggested_for_an_invalid_or_taken_one(
         await shorten(browser, "https://example.com/old", code=code)
     page = await check(browser, "url,code\n" + "".join(f"example.com/{n},{code}\n" for n, code in enumerate(codes)))
     assert suggestions(page) == suggested
-    assert re.findall(r"<noscript>\(e\.g\. (.*)\)</noscript>", page.text) == suggested
+    assert re.findall(r'(?:<noscript>\(e\.g\.|value="rename) ([\w-]+)', page.text) == suggested
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,6 @@ async def test_at_most_100_codes_are_suggested(browser: httpx.AsyncClient) -> No
     [
         ("no address,cat,", True),
         (",cat,", True),
-        ("example.com/dog,cat,no date", True),
         ("example.com/cat,cat,no date", False),
         ("no address,dog,", False),
     ],

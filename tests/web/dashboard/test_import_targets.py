@@ -196,14 +196,14 @@ async def test_an_export_with_disabled_and_expired_links_can_be_edited(
 @pytest.mark.parametrize(
     ("other_row", "is_main_action"), [(f"{NEW},bee", True), (f"{OLD},bee", True), (f"{NEW},cat", False), ("", False)]
 )
-async def test_a_new_target_is_also_an_error_unless_most_rows_have_an_existing_link(
+async def test_a_new_target_is_a_choice_unless_most_rows_have_an_existing_link(
     browser: httpx.AsyncClient, other_row: str, is_main_action: bool
 ) -> None:
     for code in ("ant", "bee"):
         await shorten(browser, OLD, code=code)
     page = await check(browser, f"url,code\n{NEW},ant\n{other_row}")
     assert ('<button name="update"' in page.text) == is_main_action
-    assert ("Use /ant-2" in page.text) != is_main_action
+    assert ("Keep it, and create /ant-2" in page.text) != is_main_action
     assert "Will be:" in page.text
     assert re.findall("<button[^>]*>", page.text.partition("</table>")[2])[0].count('name="update"') == 0  # for Enter
 

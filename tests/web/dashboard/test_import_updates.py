@@ -33,14 +33,16 @@ async def test_the_copy_of_a_changed_row_is_shown_before_it_is_saved(browser: ht
     assert "2 links were updated." in text_of(await update(browser, page))
 
 
-async def test_taken_codes_at_the_end_of_a_long_import_remain_errors(browser: httpx.AsyncClient) -> None:
+async def test_taken_codes_at_the_end_of_a_long_import_are_conflicts(browser: httpx.AsyncClient) -> None:
     for code in ("ant", "bee"):
         await shorten(browser, OLD, code=code)
     rows = "".join(f"{NEW}/{number},\n" for number in range(PART_ROWS))
-    page = await check(browser, f"url,code\n{NEW},ant\n{NEW},bee\n{rows}")
+    page = await check(browser, f"url,code\n{rows}{NEW},ant\n{NEW},bee")
     page = await send(browser, TableForm(page.text).fields, valid="yes")
     page = await send(browser, TableForm(page.text).fields)
-    assert "2 links cannot be created yet" in text_of(page) and "Skip rows with errors and finish" in text_of(page)
+    assert "2 conflicts." in text_of(page) and "Keep the existing links" in text_of(page)
+    result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
+    assert "1,000 links created 2 links already existed." in text_of(result)
 
 
 async def test_a_link_keeps_a_tag_that_is_added_to_all_rows(browser: httpx.AsyncClient, links: Links) -> None:
@@ -84,6 +86,12 @@ async def test_the_list_of_changed_links_offers_to_undo_the_update(browser: http
     await shorten(browser, OLD, code="ant")
     page = await update(browser, await check(browser, f"url,code,title\n{OLD},ant,Ant"))
     assert 'name="undo_action"' in (await browser.get(follow(page, "Show the changed link"))).text
+
+
+async def test_settings_have_the_words_of_the_settings_page_and_keep_their_values(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, f"url,forward_query,forward_path\n{NEW},if_none,YES")
+    assert "selected>Pass on if the target has none<" in page.text and "selected>Also forward to subpages<" in page.text
+    assert {("forward_query", "if_none"), ("forward_path", "YES")} <= set(TableForm(page.text).fields)
 
 
 async def test_a_second_row_for_a_link_is_not_hidden(browser: httpx.AsyncClient) -> None:

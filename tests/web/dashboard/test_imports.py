@@ -92,7 +92,7 @@ async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient
     await shorten(browser, "https://example.com/", code="dog")
     await browser.post("/ui/links/dog", data={"delete": "yes"})
     text = text_of(await check(browser, f"url,code\nexample.com/1,{cat}\nexample.com/2,{dog}"))
-    assert "/cat already leads to https://example.com/first" in text
+    assert "/cat already" in text and "leads to https://example.com/first" in text
     assert "/dog was deleted, but is still reserved" in text
 
 

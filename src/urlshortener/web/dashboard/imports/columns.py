@@ -8,7 +8,8 @@ from typing import NamedTuple
 from urlshortener.field_synonyms import find, plain_name
 from urlshortener.messages import Message
 from urlshortener.transfer.csv_reader import Table, TableRow
-from urlshortener.transfer.spreadsheet import match_columns, redundant_columns, unknown_columns
+from urlshortener.transfer.spreadsheet import FALSE_WORDS, TRUE_WORDS, match_columns, redundant_columns, unknown_columns
+from urlshortener.web.dashboard.labels import FORWARD_QUERY_LABELS
 from urlshortener.web.dashboard.link_form import with_scheme
 from urlshortener.web.dashboard.render import truncate
 from urlshortener.web.dashboard.utm_parameters import PARAMETERS, parameters_of
@@ -29,6 +30,12 @@ LINK_COLUMNS = {
 }
 COLUMNS = {**LINK_COLUMNS, **{name: label for name, (label, _) in PARAMETERS.items()}}
 """The label of each column. UTM parameters have columns of their own, so that correcting a URL does not remove them."""
+
+_VALUE_LABELS = {
+    "forward_query": FORWARD_QUERY_LABELS,
+    "forward_path": {"true": Message("Also forward to subpages"), "false": Message("Do not forward")},
+    "enabled": {"true": Message("Enabled"), "false": Message("Disabled")},
+}
 
 OTHER_URL_NAMES = ("ziel", "ziel-url", "zieladresse", "zielseite", "リンク先")
 _AMBIGUOUS_NAMES = {
@@ -92,6 +99,16 @@ def read_cells(table: Table, rows: Sequence[TableRow]) -> Cells:
     all_columns = itertools.zip_longest(names, *(row.cells[: len(names)] for row in rows), fillvalue="")
     unused = [column for column in all_columns if column[0] in unknown and column[0] not in parameters]
     return Cells([_values(fields, names, parameters, row) for row in rows], unused, warnings)
+
+
+def cell_options(column: str, cell: str) -> Mapping[str, str]:
+    """Return the label of each value that a cell can have, or nothing if it is empty, invalid or free text.
+
+    The current value keeps its spelling, so that the form sends the row back unchanged.
+    """
+    labels, word = _VALUE_LABELS.get(column, {}), cell.lower()
+    current = "true" if word in TRUE_WORDS else "false" if word in FALSE_WORDS else word
+    return {cell if value == current else value: label for value, label in labels.items()} if current in labels else {}
 
 
 def _parameter_columns(names: Sequence[str], rows: Sequence[TableRow]) -> Mapping[str, str]:

@@ -95,17 +95,18 @@ class Importer:
         duplicates = await self._find_duplicates(rows)
         return await asyncio.to_thread(table.without, {position for position in duplicates if str(position) in marked})
 
-    async def create(self, table: LinkTable, state: ImportState, *, only_valid: bool) -> Errors:
+    async def create(self, table: LinkTable, state: ImportState, kept: Container[int], *, only_valid: bool) -> Errors:
         """Create the links of a table that has only one part, and return its errors.
 
-        If a row has an error other than LinkExists, nothing is created, unless `only_valid` is set.
+        If a row has an error other than LinkExists, nothing is created, unless `only_valid` is set or the
+        position of the row is in `kept`.
         """
         keys = state.idempotency_keys(table)
         errors = await self.check(table)
         # If a row is submitted again, its code is taken by its own link.
         used = await self.links.find_used_keys(self.principal, keys)
         errors = {position: error for position, error in errors.items() if keys[position] not in used}
-        if errors_to_correct(errors) and not only_valid:
+        if errors_to_correct(errors, kept) and not only_valid:
             return errors
         refused = await self._create_rows(table, keys, errors)
         taken = [position for position, error in refused.items() if isinstance(error, CodeTaken)]
@@ -157,6 +158,6 @@ class Importer:
         return links, {position: row for position, row in rows.items() if isinstance(row, InvalidRequest)}
 
 
-def errors_to_correct(errors: Errors) -> Errors:
-    """Return the errors that the user must correct. Rows with the other errors are skipped."""
-    return {position: error for position, error in errors.items() if not isinstance(error, LinkExists)}
+def errors_to_correct(errors: Errors, kept: Container[int] = ()) -> Errors:
+    """Return the errors that the user must correct. Rows whose link exists, or is to be `kept`, are skipped."""
+    return {each: error for each, error in errors.items() if not (isinstance(error, LinkExists) or each in kept)}

@@ -16,6 +16,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.clicks.view import CALENDAR_PERIODS, PERIODS
 from urlshortener.web.dashboard.forms import read_parts
+from urlshortener.web.dashboard.imports.choices import Choices
 from urlshortener.web.dashboard.imports.columns import COLUMNS
 from urlshortener.web.dashboard.imports.importer import Findings, Importer, errors_to_correct
 from urlshortener.web.dashboard.imports.preview import show_preview
@@ -34,7 +35,7 @@ _MAX_TABLE_BYTES = 4 * 1024 * 1024
 _MAX_BYTES = _MAX_TABLE_BYTES + 768 * 1024  # the form that the page sends back is larger than the table
 _TOO_LARGE = Message("The table is larger than 4 MiB. %(advice)s", advice=ADVICE)
 # Buttons and checkboxes that show the preview again, without saving anything.
-_PREVIEW_FIELDS = {"check", "remove", "remove_repeated", "replace"}
+_PREVIEW_FIELDS = {"check", "remove", "remove_repeated", "replace", "update_all"}
 _RETRY_SECONDS = 5
 
 
@@ -95,11 +96,15 @@ async def _submit_checked(
     table = await asyncio.to_thread(LinkTable.from_form, ((name, _decode(content)) for name, content in fields))
     if "replace" in texts:
         table = await asyncio.to_thread(apply_replacements, table, texts["replace"])
+    choices = Choices.from_form(table, texts)
+    table = choices.with_new_codes(table)
     state = ImportState.parse(_decode(texts["id"]))
     # If a row is edited or left out, its copy is no longer skipped. The user must see this before anything is saved.
     checksum = _decode(texts.get("copies", b""))
     copies_changed = bool(checksum) and checksum != await asyncio.to_thread(lambda: table.copies_checksum)
-    wants_preview = table.is_reassigned or copies_changed or bool(texts.keys() & _PREVIEW_FIELDS)
+    # Enter presses the button that creates links, even if an update was chosen.
+    skips_update = bool(choices.updated) and "update" not in texts
+    wants_preview = table.is_reassigned or copies_changed or skips_update or bool(texts.keys() & _PREVIEW_FIELDS)
     has_cells_to_show = (table.unused or table.left_out) and (wants_preview or "back" in texts)
     if not (state.done or state.existing or has_cells_to_show or any(map(any, table.rows))):
         raise InvalidBody(Message("The table is empty."))
@@ -114,12 +119,12 @@ async def _submit_checked(
         if wants_preview:
             findings = await importer.inspect(table, state, await importer.check(table))
             return await show_preview(
-                table, state, findings, replaced="replace" in texts, copies_changed=copies_changed
+                table, state, findings, choices, replaced="replace" in texts, copies_changed=copies_changed
             )
         if "update" in texts:
-            return await _update_links(importer, table, state, _words(texts["update"]))
-        checksums_to_skip = _words(texts.get("finish", b""))
-        return await _submit_part(importer, table, state, only_valid=only_valid, checksums_to_skip=checksums_to_skip)
+            return await _update_links(importer, table, state, choices, _words(texts["update"]))
+        to_skip = _words(texts.get("finish", b""))
+        return await _submit_part(importer, table, state, choices, only_valid=only_valid, checksums_to_skip=to_skip)
     except Unavailable as error:
         if "continue" in texts:
             return await _progress_page(table, state, error, only_valid=only_valid)
@@ -145,14 +150,15 @@ async def _edit_as_text(importer: Importer, table: LinkTable) -> Response:
 
 
 async def _update_links(
-    importer: Importer, table: LinkTable, state: ImportState, previewed: Collection[str]
+    importer: Importer, table: LinkTable, state: ImportState, choices: Choices, previewed: Collection[str]
 ) -> Response:
     """Give existing links the previewed values of their rows, and show the table again."""
     found = await importer.updates.find(table, await importer.check(table))
-    result = await importer.updates.save(found.values(), previewed)
+    result = await importer.updates.save(found.values(), {*previewed, *choices.updated.values()})
     errors = await importer.check(table)  # a row whose target was saved has no conflict any more
     findings = await importer.inspect(table, state, errors)
-    return await show_preview(table, state, findings, updated=result, undo_url=await _undo_url(importer, result.saved))
+    undo_url = await _undo_url(importer, result.saved)
+    return await show_preview(table, state, findings, choices, updated=result, undo_url=undo_url)
 
 
 async def _undo_url(importer: Importer, changed: Sequence[Link]) -> str:
@@ -164,19 +170,25 @@ async def _undo_url(importer: Importer, changed: Sequence[Link]) -> str:
 
 
 async def _submit_part(
-    importer: Importer, table: LinkTable, state: ImportState, *, only_valid: bool, checksums_to_skip: Container[str]
+    importer: Importer,
+    table: LinkTable,
+    state: ImportState,
+    choices: Choices,
+    *,
+    only_valid: bool,
+    checksums_to_skip: Container[str],
 ) -> Response:
     """Create the links of the next part. Then show its errors, the progress or the result.
 
     With `only_valid`, rows with errors are shown at the end, except those whose checksum is in `checksums_to_skip`.
     """
-    pending = state.pending_rows(table)
-    errors = await importer.create(table.only(pending[:PART_ROWS]), state, only_valid=only_valid)
-    invalid = errors_to_correct(errors)
+    pending, kept = state.pending_rows(table), choices.kept_positions(table)
+    errors = await importer.create(table.only(pending[:PART_ROWS]), state, kept, only_valid=only_valid)
+    invalid = errors_to_correct(errors, kept)
     has_links = await importer.has_created_links(state)
     if invalid and not only_valid:
         findings = await importer.inspect(table, state, errors)
-        return await show_preview(table, state, findings, nothing_created=not has_links)
+        return await show_preview(table, state, findings, choices, nothing_created=not has_links)
     # Remove the copies now. In a later part, they would look like links that existed before the import.
     copies = await asyncio.to_thread(lambda: table.copies)
     later = [position for position in pending[PART_ROWS:] if position not in copies]

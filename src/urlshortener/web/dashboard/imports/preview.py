@@ -11,7 +11,8 @@ from starlette.responses import Response
 from urlshortener.links.target_url import has_space
 from urlshortener.links.url_parameters import removed_parts
 from urlshortener.web.dashboard.change_descriptions import describe_url_change
-from urlshortener.web.dashboard.imports.columns import COLUMNS
+from urlshortener.web.dashboard.imports.choices import NO_CHOICES, Choices
+from urlshortener.web.dashboard.imports.columns import COLUMNS, cell_options
 from urlshortener.web.dashboard.imports.importer import Findings
 from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.spellings import MAX_REPLACEMENTS, format_replacements
@@ -27,6 +28,7 @@ async def show_preview(
     table: LinkTable,
     state: ImportState,
     findings: Findings,
+    choices: Choices = NO_CHOICES,
     *,
     problem: str = "",
     updated: UpdateResult | None = None,
@@ -43,11 +45,14 @@ async def show_preview(
     the user's changes have affected which rows are skipped as copies.
     """
     count = await asyncio.to_thread(lambda: sum(map(any, table.rows)) - len(table.copies))
-    # In a table of new links, a code may be taken by accident. So a row with a new target is also shown as an error.
-    expects_targets = not (nothing_created or findings.created) and _is_about_existing_links(table, findings)
-    retargeted = {
-        position for position, (_, change) in findings.updates.items() if expects_targets and "target" in change.values
-    }
+    new_targets = {position for position, (_, change) in findings.updates.items() if "target" in change.values}
+    # In a table of new links, a code may be taken by accident. So the user chooses what happens to each existing link.
+    expects_targets = not (choices or nothing_created or findings.created) and _is_about_existing_links(table, findings)
+    retargeted = new_targets if expects_targets else set()
+    has_choices = bool(choices or new_targets) and not expects_targets
+    to_choose = list(islice(findings.updates, MAX_UPDATES)) if has_choices else []
+    not_new = {*findings.existing, *retargeted, *to_choose}
+    errors = {each: text for each, text in findings.errors.messages.items() if each not in not_new}
     return await render(
         "import_table.html",
         table=table.first_part().with_left_out_cells(),
@@ -60,9 +65,13 @@ async def show_preview(
         repeated_without_code=_repeated_without_code(table, findings),
         filled_columns=await asyncio.to_thread(lambda: table.with_left_out_cells().filled_columns),
         count=count,
-        new_count=count - len(findings.existing) - len(retargeted),
+        new_count=count - len(not_new),
         state=state,
-        errors={position: each for position, each in findings.errors.messages.items() if position not in retargeted},
+        errors=errors,
+        to_choose=to_choose,
+        choices=choices,
+        keeps_all=findings.updates.keys() <= choices.kept_positions(table),
+        folded_codes=table.first_part().folded_codes if to_choose else (),
         retargeted=retargeted,
         suggested_codes=findings.errors.suggested_codes,
         conflicts=findings.errors.conflicts,
@@ -82,6 +91,7 @@ async def show_preview(
         undo_url=undo_url,
         nothing_created=nothing_created,
         labels=COLUMNS,
+        cell_options=cell_options,
         shown=_SHOWN_ROWS,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
     )
@@ -119,11 +129,13 @@ def _update_preview(found: Mapping[int, Update]) -> Mapping[str, Any]:
     updates = dict(islice(found.items(), MAX_UPDATES))
     values = {position: change.values for position, (_, change) in updates.items()}
     urls = {each: (updates[each].link.target, new["target"]) for each, new in values.items() if "target" in new}
+    removed = {position: removed_parts(*pair) for position, pair in urls.items()}
     return {
         "updates": updates,
         "all_updates": found,
         "changed_fields": Counter(name for new in values.values() for name in new),
         "removed_tags": sorted({tag for update in updates.values() for tag in update.removed_tags}),
         "url_changes": {position: describe_url_change(*pair) for position, pair in urls.items()},
-        "removed_parts": sorted({part for pair in urls.values() for part in removed_parts(*pair)}),
+        "removed_parts": sorted({part for parts in removed.values() for part in parts}),
+        "removed_parts_by_row": removed,
     }

@@ -4,15 +4,15 @@
 const styles = document.querySelector("body link[rel=stylesheet]");
 if (styles) document.head.append(styles.cloneNode());
 
-// Replacing UTM values updates the preview of an import. So does choosing a column, except by keyboard: each arrow key
-// would send a request.
+// Replacing UTM values or selecting all updates shows a new preview. So does choosing a column, except by keyboard:
+// each arrow key would send a request.
 let isChoosingByKeyboard = false;
 for (const name of ["keydown", "pointerdown"]) {
   document.addEventListener(name, () => { isChoosingByKeyboard = name === "keydown"; });
 }
 document.addEventListener("change", ({ target }) => {
   const isChosen = target.matches("[name^=column-]") && !isChoosingByKeyboard;
-  if (isChosen || target.matches("[name=replace]")) document.querySelector("[name=check]").click();
+  if (isChosen || target.matches("[name=replace], [name=update_all]")) document.querySelector("[name=check]").click();
 });
 
 // The table of an import keeps its position while it is corrected. The page after it begins at the top.
@@ -37,6 +37,15 @@ for (const name of ["input", "blur"]) addEventListener(name, showCheckButton);
 document.addEventListener("input", ({ target }) => {
   const button = target.matches("[name=leave_out]") && document.querySelector("[data-create]");
   if (button) button.textContent = button.dataset.create;
+});
+
+// The choices in a row no longer apply after its code is edited, and the row may become a new link.
+document.addEventListener("input", ({ target }) => {
+  const choices = target.matches(".cells [name=code]") && target.closest("tr").querySelector("fieldset");
+  if (!choices) return;
+  choices.disabled = target.value.trim().toLowerCase() !== target.defaultValue.trim().toLowerCase();
+  const button = document.querySelector("[data-create]");
+  button.textContent = button.dataset.create;
 });
 
 // The error of a cell no longer applies after it is edited.

@@ -1,0 +1,86 @@
+"""If a table of new links has the code of an existing link, the user chooses what happens to that link."""
+
+import httpx
+import pytest
+
+from tests.web.conftest import Links
+from tests.web.dashboard.imports import TableForm, check, choose, corrected, create, finish, send
+from tests.web.dashboard.pages import shorten, text_of
+from urlshortener.principal import ADMIN
+
+OLD, NEW = "https://example.com/old", "https://example.com/new"
+ONE_CONFLICT = f"url,code\n{NEW},ant\n{NEW},dog\n{NEW},eel"
+THREE_CONFLICTS = f"{ONE_CONFLICT}\n{NEW},bee\n{NEW},cat\n{NEW},fox"
+
+
+@pytest.fixture(autouse=True)
+async def existing_links(browser: httpx.AsyncClient) -> None:
+    for code in ("ant", "bee", "cat"):
+        await shorten(browser, OLD, code=code)
+
+
+async def codes_with_new_target(links: Links) -> set[str]:
+    return {link.code for link in (await links.service.list(ADMIN, 10)).links if link.target == NEW}
+
+
+async def test_a_conflict_is_not_an_error_and_its_link_is_kept(browser: httpx.AsyncClient, links: Links) -> None:
+    page = await check(browser, ONE_CONFLICT)
+    assert "2 new links, 1 conflict." in text_of(page) and 'class="error"' not in page.text
+    result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
+    assert "2 links created 1 link already existed." in text_of(result)
+    assert await codes_with_new_target(links) == {"dog", "eel"}
+
+
+async def test_each_row_has_its_own_choice(browser: httpx.AsyncClient, links: Links) -> None:
+    page = await check(browser, THREE_CONFLICTS)
+    page = await send(browser, choose(page, "rename", choose(page, "update", row="2"), row="5"), update="")
+    assert await codes_with_new_target(links) == {"ant"}
+    assert "4 new links, 1 conflict." in text_of(page) and "Review or undo the change" in page.text
+    await create(browser, TableForm(page.text).fields)
+    assert await codes_with_new_target(links) == {"ant", "bee-2", "dog", "eel", "fox"}
+
+
+async def test_enter_saves_nothing_if_an_update_is_chosen(browser: httpx.AsyncClient, links: Links) -> None:
+    fields = choose(await check(browser, ONE_CONFLICT), "update")
+    assert TableForm((await send(browser, fields)).text).fields == fields
+    assert not await codes_with_new_target(links)
+
+
+async def test_the_update_can_be_selected_in_all_rows(browser: httpx.AsyncClient, links: Links) -> None:
+    page = await send(browser, TableForm((await check(browser, THREE_CONFLICTS)).text).fields, update_all="yes")
+    assert not await codes_with_new_target(links)
+    await send(browser, TableForm(page.text).fields, update="")
+    assert await codes_with_new_target(links) == {"ant", "bee", "cat"}
+
+
+@pytest.mark.parametrize("action", ["keep", "update", "rename"])
+async def test_a_typed_code_replaces_the_choice(browser: httpx.AsyncClient, links: Links, action: str) -> None:
+    page = await check(browser, ONE_CONFLICT)
+    await create(browser, choose(page, action, corrected(page, "ant", "typed")))
+    assert await codes_with_new_target(links) == {"typed", "dog", "eel"}
+
+
+async def test_a_typed_code_that_is_taken_is_shown_as_a_conflict(browser: httpx.AsyncClient) -> None:
+    page = await send(browser, corrected(await check(browser, ONE_CONFLICT), "ant", "bee"))
+    assert "No links were created. 2 new links, 1 conflict." in text_of(page)
+
+
+async def test_a_conflict_is_counted_separately_from_errors(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, f"{ONE_CONFLICT}\nno address,fox")
+    page = await send(browser, TableForm(page.text).fields)
+    assert "1 link cannot be created yet: row 5." in text_of(page) and "create /ant-2" in text_of(page)
+    result = await browser.get((await finish(browser, page)).headers["Location"])
+    assert "2 links created 1 link already existed. 1 row was skipped" in text_of(result)
+
+
+async def test_another_error_in_the_row_is_shown_if_it_becomes_a_new_link(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, f"url,code,expires_at\n{NEW},ant,soon")
+    assert "soon is not a date" in text_of(await send(browser, choose(page, "rename")))
+
+
+async def test_kept_links_stay_kept_when_the_new_rows_are_left_out(browser: httpx.AsyncClient, links: Links) -> None:
+    page = await check(browser, THREE_CONFLICTS)
+    fields = [*choose(page, "update", row="2"), *(("leave_out", position) for position in "125")]
+    page = await send(browser, fields, check="yes")
+    assert "Import finished 1 link was updated." in text_of(await send(browser, TableForm(page.text).fields, update=""))
+    assert await codes_with_new_target(links) == {"ant"}
