@@ -142,6 +142,9 @@ async def test_a_link_from_another_site_shows_no_confirmation(
 ) -> None:
     for site, is_shown in (("same-origin", True), ("cross-site", False), ("none", False)):
         assert (message in text_of(await browser.get(url, headers={"Sec-Fetch-Site": site}))) is is_shown
+    after_sign_in = await browser.post("/ui/sign-in", data={"key": API_KEY, "next": url}, follow_redirects=True)
+    assert after_sign_in.url.path == url.partition("?")[0]
+    assert message not in text_of(after_sign_in)
 
 
 async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncClient, people: People) -> None:

@@ -34,6 +34,7 @@ _OWN_PAGE = re.compile(
     r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|blocked-domains|branding|health|qr-codes)|\?)"
     r"[!-\[\]-~]{0,2000}"
 )
+_RESULT_PARAMETERS = {"done", "undo", "undone", "removed", "revoked", "saved"}
 _NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the admin API key.")
 
 Handler = Callable[[Request, Principal], Awaitable[Response]]
@@ -297,4 +298,11 @@ def _to_sign_in(request: Request) -> Response:
 def _page_after(requested: str | None) -> str:
     """Return the page to show after signing in: the requested one if it shows links, otherwise HOME."""
     is_own = requested and _OWN_PAGE.fullmatch(requested) and ".." not in re.split("[/?#]", unquote(requested))
-    return requested if requested and is_own else HOME
+    return _without_results(requested) if requested and is_own else HOME
+
+
+def _without_results(url: str) -> str:
+    """Remove the parameters that confirm an action. After a sign-in, `may_be_forged` cannot detect forged ones."""
+    path, _, query = url.partition("?")
+    kept = (part for part in query.split("&") if unquote(part.partition("=")[0]) not in _RESULT_PARAMETERS)
+    return f"{path}?{'&'.join(kept)}".removesuffix("?")
