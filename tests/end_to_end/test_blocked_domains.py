@@ -56,7 +56,7 @@ def test_an_admin_blocks_a_parent_domain_and_disables_its_links_in_one_step(chro
         page.goto(f"{pages_of(system)}/ui/blocked-domains?link={code}")
         found = Axe().run(page)
         assert found.violations_count == 0, found.generate_report()
-        page.get_by_label("All of acme-login.example (2 links)").check()
+        page.get_by_label("acme-login.example and all its subdomains (2 links)").check()
         page.get_by_role("button", name="Block and disable the links").click()
         expect(page.get_by_role("status").filter(has_text="Disabled /")).to_contain_text(code)
         expect(page.get_by_role("link", name="This domain is blocked")).to_be_visible()

@@ -180,14 +180,14 @@ class FakeLinkRepository:
 
     async def change_many(
         self, codes: Collection[str], change: BulkChange, now: datetime, *, space: str = "", by: str = ""
-    ) -> Sequence[Link]:
+    ) -> ChangedLinks:
         await self._called("change_many", codes)
         found = [self.primary[code] for code in codes if code in self.primary]
         found = [link for link in found if link.is_deleted == change.restore]
         changed = [change.apply(link, now) for link in found if change.affects(link)]
         self.primary.update({link.code: link for link in changed})
         await self._answered("change_many")
-        return changed
+        return ChangedLinks(changed)
 
     async def change_page(
         self,

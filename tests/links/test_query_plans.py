@@ -278,6 +278,20 @@ async def test_a_rare_tag_or_text_is_looked_up_once_for_a_key_and_its_earlier_ke
         assert database.count_statements() < 10
 
 
+async def test_old_links_of_several_keys_are_searched_without_checking_newer_links(database: RecordingDatabase) -> None:
+    keys = ApiKeys(database, lambda: NOW)
+    old, _ = await keys.create(ADMIN, "old", Role.EDITOR)
+    await keys.create(ADMIN, "new", Role.EDITOR, replaces=old.id)
+    tags = sa.case((links.c.code.like("%3"), '["giraffe"]'), else_="[]")
+    change = sa.update(links).where(links.c.id < UUID(int=3_000)).values(created_by="key old", tags=tags)
+    await database.long_transaction(lambda connection: connection.execute(change))
+    selection = replace(_FIRST_SPACE, created_by="key new", with_earlier_keys=True, text="giraffe")
+    database.count_statements()
+    page = await SqlLinkRepository(database).page(9, None, selection)
+    assert page.links[0].code == "code2993"
+    assert "links_search" in await database.plan(2)  # after the keys and the sample
+
+
 async def test_the_targets_of_an_import_are_looked_up_in_their_index(database: RecordingDatabase) -> None:
     await SqlLinkRepository(database).find_by_targets([f"https://example.org/{number}" for number in range(100)])
     plan = await database.plan()

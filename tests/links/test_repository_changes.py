@@ -161,7 +161,7 @@ async def test_many_links_are_changed_together_and_every_listener_is_notified(st
     )
     async with listening(store) as notifications, asyncio.timeout(20):
         assert await notifications.get() == "connected"
-        changed = await store.change_many([*codes, "nobody", "a b"], change, later(2))
+        changed = (await store.change_many([*codes, "nobody", "a b"], change, later(2))).links
         assert {await notifications.get() for _ in changed} == {*codes} - {"code-7"}
         assert notifications.empty()
     assert len(changed) == 999
@@ -174,11 +174,21 @@ async def test_many_links_are_changed_together_and_every_listener_is_notified(st
     assert found["code-7"].tags == ("code-7", "old")
 
 
+async def test_a_change_tells_which_links_it_has_modified_even_in_a_retry(store: SqlLinkRepository) -> None:
+    await store.add_many([draft("ant"), draft("bee")])
+    disable = BulkChange(enabled=False)
+    await store.change_many(["ant"], disable, later())
+    changed = await store.change_many(["ant", "bee"], disable, later(2))
+    assert (changed.count, [link.code for link in changed.modified]) == (2, ["bee"])
+    retried = await store.change_many(["ant", "bee"], disable, later(2))
+    assert "bee" not in retried.unmodified
+
+
 async def test_many_links_can_be_deleted_together(store: SqlLinkRepository) -> None:
     await store.add_many([draft("ant"), draft("bee"), draft("cat")])
     deleted = await store.change_many(["ant", "cat"], BulkChange(delete=True), later())
-    assert {link.code: link.deleted_at for link in deleted} == {"ant": later(), "cat": later()}
-    assert await store.change_many(["ant", "cat"], BulkChange(delete=True), later(2)) == []
+    assert {link.code: link.deleted_at for link in deleted.links} == {"ant": later(), "cat": later()}
+    assert (await store.change_many(["ant", "cat"], BulkChange(delete=True), later(2))).count == 0
     assert [link.code for link in (await store.page(9)).links] == ["bee"]
 
 
@@ -187,7 +197,7 @@ async def test_many_links_can_be_restored_together(store: SqlLinkRepository) -> 
     await store.delete("ant", later())
     await store.purge("bee", later())
     restored = await store.change_many(["ant", "bee", "cat"], BulkChange(restore=True), later(2))
-    assert [(link.code, link.version) for link in restored] == [("ant", 3)]
+    assert [(link.code, link.version) for link in restored.links] == [("ant", 3)]
     assert {link.code for link in (await store.page(9)).links} == {"ant", "cat"}
 
 

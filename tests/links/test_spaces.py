@@ -54,7 +54,7 @@ async def test_a_link_is_only_changed_in_its_own_space(store: SqlLinkRepository)
         assert not await store.delete("cat", NOW, space=space)
         assert not await store.purge("cat", NOW, space=space)
         assert await store.restore("cat", NOW, space=space) is None
-        assert await store.change_many(["cat"], BulkChange(delete=True), NOW, space=space) == []
+        assert (await store.change_many(["cat"], BulkChange(delete=True), NOW, space=space)).count == 0
         everything = LinkFilter(space=space)
         assert not (await store.change_page(10, None, everything, BulkChange(delete=True), NOW)).links
         assert await store.history("cat", 10, space=space) is None

@@ -167,7 +167,7 @@ async def test_the_limit_of_a_tag_is_reported_first(client: httpx.AsyncClient, r
     assert "before 2026-09-01. For all-time counts, use GET /api/v1/analytics?tag=" in response.text
 
 
-async def test_an_unfiltered_series_also_names_the_limit_of_a_tag(client: httpx.AsyncClient) -> None:
+async def test_an_unfiltered_series_names_the_same_first_day(client: httpx.AsyncClient) -> None:
     assert "before 2026-09-01" in (await client.get(f"{PATH}/summary/series?tag=pets&start=2001-01-01")).text
 
 

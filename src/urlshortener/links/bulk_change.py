@@ -99,16 +99,16 @@ class ChangedLinks:
 
     links: Sequence[Link]  # with their new values
     next: PageCursor | None = None  # where the next request continues, or None if all links were changed
-    unaffected: frozenset[str] = frozenset()  # the codes of the links that already had these values
+    unmodified: frozenset[str] = frozenset()  # the codes of the links that already had these values
 
     @property
     def count(self) -> int:
         return len(self.links)
 
     @property
-    def affected(self) -> Sequence[Link]:
+    def modified(self) -> Sequence[Link]:
         """The links that got a different value."""
-        return [link for link in self.links if link.code not in self.unaffected]
+        return [link for link in self.links if link.code not in self.unmodified]
 
 
 @dataclass(frozen=True, slots=True)

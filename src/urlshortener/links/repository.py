@@ -130,7 +130,7 @@ class LinkRepository(Protocol):
 
     async def change_many(
         self, codes: Collection[str], change: BulkChange, now: datetime, *, space: str = "", by: str = ""
-    ) -> Sequence[Link]:
+    ) -> ChangedLinks:
         """Change links in one transaction and notify every listener.
 
         Return the changed links. Unknown codes are ignored. Only `change.restore` affects deleted links.

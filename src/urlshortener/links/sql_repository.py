@@ -216,14 +216,14 @@ class SqlLinkRepository:
 
     async def change_many(
         self, codes: Collection[str], change: BulkChange, now: datetime, *, space: str = "", by: str = ""
-    ) -> Sequence[Link]:
+    ) -> ChangedLinks:
         valid_codes = {code for code in codes if is_link_key(code)}
 
         async def lock(connection: AsyncConnection) -> Sequence[Link]:
             locked = await lock_links(connection, self._database, valid_codes, restorable=change.restore)
             return [link for link in locked if link.space == space]
 
-        return (await self._change_locked(lock, change, now, by)).links if valid_codes else []
+        return await self._change_locked(lock, change, now, by) if valid_codes else ChangedLinks([])
 
     async def change_page(
         self,
@@ -263,7 +263,7 @@ class SqlLinkRepository:
             after = [change.apply(link, now) for link in before]
             await write_links(connection, self._database, before, after)
             await record_changes(connection, self._database, before, after, by)
-            return ChangedLinks(safe_links(after), unaffected=_unaffected_codes(before, after, now))
+            return ChangedLinks(safe_links(after), unmodified=_unmodified_codes(before, after, now))
 
         try:
             return await self._database.write(work)
@@ -404,10 +404,10 @@ def _is_live_in(space: str) -> ColumnElement[bool]:
     return and_(IS_NOT_DELETED, links.c.space == space)
 
 
-def _unaffected_codes(before: Sequence[Link], after: Sequence[Link], now: datetime) -> frozenset[str]:
+def _unmodified_codes(before: Sequence[Link], after: Sequence[Link], now: datetime) -> frozenset[str]:
     """Return the codes of the links that already had their new values.
 
-    Links that were last written at `now` are left out, because an earlier attempt may have changed them.
+    Links that were last written at `now` are left out, because this may be a retry of a committed write.
     """
     pairs = zip(before, after, strict=True)
     return frozenset(old.code for old, new in pairs if old.updated_at != now and not changed_fields(old, new))

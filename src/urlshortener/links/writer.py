@@ -182,9 +182,9 @@ class LinkWriter:
         self, codes: Collection[str], change: BulkChange, now: datetime, space: str, by: str
     ) -> ChangedLinks:
         with self._cache.reading() as reading:
-            links = await self._store.change_many(codes, change, now, space=space, by=by)
-            self._put_changed(links, reading)
-        return ChangedLinks(links)
+            changed = await self._store.change_many(codes, change, now, space=space, by=by)
+            self._put_changed(changed.links, reading)
+        return changed
 
     def _put_changed(self, links: Iterable[Link], reading: PendingRead) -> None:
         for link in links:

@@ -2,6 +2,7 @@
 
 import re
 from datetime import timedelta
+from unittest.mock import AsyncMock
 
 import httpx
 import pytest
@@ -13,6 +14,7 @@ from tests.web.dashboard.undo import EVIL, GOOD, confirm, preview
 from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
+from urlshortener.errors import StoreUnavailable
 from urlshortener.links import service
 from urlshortener.principal import Role, admin_of
 from urlshortener.web.dashboard import blocked_domains_page
@@ -146,7 +148,10 @@ async def test_a_domain_or_its_parent_is_blocked_and_its_links_are_disabled_in_o
     await change(browser, action="disable", code="old")
     clock.advance(minutes=1)
     form = await browser.get(PAGE, params={"link": "www"})
-    assert "www.evil.example (1 link) All of evil.example (3 links, 1 already disabled)" in text_of(form)
+    assert "www.evil.example (1 link)" in text_of(form)
+    assert "evil.example and all its subdomains (3 links, 1 already disabled)" in text_of(form)
+    assert follow(form, "Show 1 link") == "/ui?domain=www.evil.example"
+    assert follow(form, "Show 3 links") == "/ui?domain=evil.example"
     result = text_of(await block_and_disable(browser, form, domain))
     assert message in result and "This domain is blocked" in result
     assert await found(browser, state="active") == active
@@ -161,7 +166,8 @@ async def test_the_single_step_needs_a_confirmation_if_more_links_match_than_the
         await shorten(browser, EVIL)
     form = await browser.get(PAGE, params={"domain": "www.evil.example"})
     await shorten(browser, "https://www.evil.example/")
-    assert "Disable 2 links?" in text_of(await block_and_disable(browser, form, "www.evil.example"))
+    confirmation = text_of(await block_and_disable(browser, form, "www.evil.example"))
+    assert "Disable 2 links?" in confirmation and "www.evil.example is blocked." in confirmation
     assert await found(browser, state="disabled") == []
 
 
@@ -174,6 +180,28 @@ async def test_the_single_step_needs_a_confirmation_if_the_form_has_not_counted_
     form = await browser.get(PAGE, params={"domain": "evil.example"})
     assert "evil.example (at least 2 links)" in text_of(form)
     assert "Disable 2 links?" in text_of(await block_and_disable(browser, form, "evil.example"))
+
+
+async def test_if_only_disabling_fails_the_page_confirms_the_block_and_offers_to_try_again(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await shorten(browser, EVIL)
+    form = await browser.get(PAGE, params={"domain": "evil.example"})
+    monkeypatch.setattr(service.LinkService, "change_many", AsyncMock(side_effect=StoreUnavailable("down")))
+    result = text_of(await block_and_disable(browser, form, "evil.example"))
+    assert "evil.example is blocked. Active links keep redirecting until you disable them. Disable 1 link" in result
+
+
+async def test_only_modified_links_are_named_if_the_change_cannot_be_undone(
+    browser: httpx.AsyncClient, clock: Clock
+) -> None:
+    for code in ("old", "new"):
+        await shorten(browser, EVIL, code=code)
+    await change(browser, action="disable", code="old")
+    await browser.post(PAGE, data={"domain": "evil.example"}, follow_redirects=True)
+    clock.advance(minutes=1)
+    done = await change(browser, action="disable", code=["old", "new"])
+    assert "Disabled /new." in text_of(await browser.get(done.headers["Location"]))
 
 
 async def test_disabling_is_not_offered_without_links(browser: httpx.AsyncClient) -> None:

@@ -136,7 +136,7 @@ async def test_an_expiry_date_that_has_passed_is_not_restored(
 
 async def test_there_is_no_undo_if_all_old_expiry_dates_have_passed(browser: httpx.AsyncClient, clock: Clock) -> None:
     clock.advance(hours=2)
-    assert "Removed the expiry date from /cat, /dog. Select again" in text_of(await act(browser, action="remove_end"))
+    assert "Removed the expiry date from /cat. Select this link" in text_of(await act(browser, action="remove_end"))
 
 
 async def test_an_action_can_be_undone_if_its_write_was_retried_after_it_had_succeeded(

@@ -102,7 +102,8 @@ class BlockedDomainsPage:
             return await self._page(request, principal, typed=typed, error=error)
         if "disable" in form:
             await self._store.reload()  # the result depends on whether the domain is blocked
-            return await self._disable_links(request, principal, domain, form.get(f"total:{domain}", ""))
+            with suppress(Unavailable):  # the next page says which links are left, and offers to disable them
+                return await self._disable_links(request, principal, domain, form.get(f"total:{domain}", ""))
         return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
 
     async def _show_for_link(self, request: Request, principal: Principal, code: str) -> Response:

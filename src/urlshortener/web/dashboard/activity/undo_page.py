@@ -70,7 +70,7 @@ class _Progress:
         disabled, undone, incomplete = (parse_count(values.get(n, "0")) for n in ("disabled", "undone", "incomplete"))
         review = [code for name, code in fields if name == "review"][:_MAX_LISTED_FOR_REVIEW]
         examples = [code for name, code in fields if name == "example"][:_MAX_LISTED_AS_UNDONE]
-        disabled_examples = [code for name, code in fields if name == "new"][:_MAX_LISTED_AS_UNDONE]
+        disabled_examples = [code for name, code in fields if name == "disabled_example"][:_MAX_LISTED_AS_UNDONE]
         cursor = parse_change_cursor(values.get("cursor", ""))
         return cls(disabled, undone, incomplete, review, examples, disabled_examples, cursor)
 
@@ -94,7 +94,7 @@ class _Progress:
     def fields(self) -> Sequence[tuple[str, object]]:
         counts = [("disabled", self.disabled), ("undone", self.undone), ("incomplete", self.incomplete)]
         cursor = [("cursor", format_change_cursor(self.cursor))] if self.cursor else []
-        codes = {"review": self.review, "example": self.examples, "new": self.disabled_examples}
+        codes = {"review": self.review, "example": self.examples, "disabled_example": self.disabled_examples}
         return [*counts, *((name, code) for name in codes for code in codes[name]), *cursor]
 
 
@@ -153,7 +153,7 @@ class UndoPage:
             "undo.html",
             name=scope.author,
             credentials=credentials,
-            is_removed="removed" in result and not credentials.people,
+            is_removed="removed" in result and not (credentials.people or credentials.keys),
             revoked_count=int(result["revoked"]) if COUNT.fullmatch(result.get("revoked", "")) else 0,
             since=scope.since,
             skip=_format_skipped(scope),

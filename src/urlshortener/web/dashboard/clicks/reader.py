@@ -26,8 +26,13 @@ from urlshortener.clock import find_zone
 from urlshortener.errors import InvalidParameter, Unavailable
 from urlshortener.messages import Message
 from urlshortener.web.dashboard import chart
-from urlshortener.web.dashboard.clicks import comparison
-from urlshortener.web.dashboard.clicks.comparison import Comparison, format_change, format_cutoff, format_late_start
+from urlshortener.web.dashboard.clicks.comparison import (
+    Comparison,
+    format_change,
+    format_cutoff,
+    format_late_start,
+    read_comparison,
+)
 from urlshortener.web.dashboard.clicks.time_axis import MAX_POINTS, TimeAxis, by_month
 from urlshortener.web.dashboard.clicks.view import PERIODS, View, days_of
 from urlshortener.web.translation import format_range
@@ -250,7 +255,7 @@ class ClicksReader:
         """Compare the clicks on existing links. Return None while they cannot be read."""
         try:
             async with asyncio.timeout(_MAX_SECONDS):
-                return await comparison.read_comparison(self._analytics, codes, period, before)
+                return await read_comparison(self._analytics, codes, period, before)
         except (Unavailable, TimeoutError):
             return None
 

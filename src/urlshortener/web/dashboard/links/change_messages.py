@@ -93,4 +93,4 @@ def is_large_change(query: QueryParams) -> bool:
     """Whether the list confirms a change with too many links or steps for "Undo". Admins can undo it in "Activity"."""
     action, count = query.get("done", ""), query.get("count", "")
     can_be_undone = action in ACTIONS.keys() - {"erase", *TAG_ACTIONS}
-    return can_be_undone and bool(COUNT.fullmatch(count)) and (int(count) > LINKS_ON_A_PAGE or "steps" in query)
+    return can_be_undone and bool(COUNT.fullmatch(count)) and (int(count) > LINKS_ON_A_PAGE or "in_steps" in query)

@@ -166,7 +166,7 @@ class ChangePages:
         if not codes:
             return await self._change_all(principal, view, form, change, own_hosts)
         changed = await self._links.change_many(principal, codes, change, own_hosts)
-        return await self._return_to_list(principal, view, form, changed.links, own_hosts, codes=codes)
+        return await self._return_to_list(principal, view, form, changed.modified, own_hosts, codes=codes)
 
     async def _return_to_list(
         self,
@@ -182,7 +182,10 @@ class ChangePages:
         if form["action"] == "delete":  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
         undo = await find_undo(self._links, principal, form["action"], changed, own_hosts)
-        return _finished(view, form, len(changed) if undo is None else len(undo.versions), codes, undo)
+        if undo is None:
+            modified = {link.code for link in changed}
+            return _finished(view, form, len(modified), [code for code in codes if code in modified])
+        return _finished(view, form, len(undo.versions), codes, undo)
 
     async def _undo(self, request: Request, principal: Principal, undo: Undo) -> Response:
         """Undo the preceding action. If that fails for some links, the list names them, and offers to select them."""
@@ -219,22 +222,23 @@ class ChangePages:
             count = await self._links.count_changes(principal, selection, change, own_hosts)
             if "total" not in form or count > parse_count(form["total"]):  # ask again if more links match by now
                 return await self._confirm(principal, view, form, count)
-        done, count = parse_count(form.get("done", "0")), parse_count(form.get("count", "0"))
+        count = parse_count(form.get("count", "0"))  # of modified links
+        processed = parse_count(form.get("processed", str(count)))
         with _reporting_earlier_changes(count):
             changed = await self._links.change_many(principal, selection, change, own_hosts, after)
-        affected = changed.affected
-        done, count = done + changed.count, count + len(affected)  # only `done` includes links that stayed the same
+        modified = changed.modified
+        processed, count = processed + changed.count, count + len(modified)
         if changed.next is None and form["action"] in TAG_ACTIONS:
             return await self._finish_tag(principal, view, form, count)
-        if changed.next is None and 0 < count == len(affected) <= LINKS_ON_A_PAGE:
-            codes = [link.code for link in affected]
-            return await self._return_to_list(principal, view, form, affected, own_hosts, codes=codes)
+        if changed.next is None and 0 < count == len(modified) <= LINKS_ON_A_PAGE:
+            codes = [link.code for link in modified]
+            return await self._return_to_list(principal, view, form, modified, own_hosts, codes=codes)
         if changed.next is None:
             return _finished(view, form, count)
-        total = max(parse_count(form["total"]), done)
-        progress = {"done": done, "count": count, "cursor": format_cursor(changed.next)}
+        total = max(parse_count(form["total"]), processed)
+        progress = {"processed": processed, "count": count, "cursor": format_cursor(changed.next)}
         fields = [*_next_step_fields(form, total).items(), *progress.items()]
-        return await show_progress(_title(view, form, total), view.url_of("/ui/change"), fields, done, total)
+        return await show_progress(_title(view, form, total), view.url_of("/ui/change"), fields, processed, total)
 
     async def _finish_tag(self, principal: Principal, view: ListView, form: Mapping[str, str], count: int) -> Response:
         """Redirect after the last step. If any links have lost the tag, rename or delete the tag itself first."""
@@ -263,6 +267,7 @@ class ChangePages:
             back_url=back_url,
             merges_tags=merges_tags,
             already_disabled=already_disabled,
+            is_domain_blocked=view.domain and self._links.find_blocked_domain(view.domain),
         )
         response.headers["HX-Push-Url"] = back_url  # so that going back and reloading both show the previous page
         return response
@@ -323,7 +328,7 @@ def _finished(
     added = tags if len(tags) == 1 else ()  # the message names only a single tag
     result = {"done": form["action"], "count": count, "changed": changed, "undo": undo.items, "added": added}
     if 0 < count <= LINKS_ON_A_PAGE and "cursor" in form and not codes:  # the codes of earlier steps are not known
-        result["steps"] = 1
+        result["in_steps"] = 1
     return redirect(view.url_of(HOME, **result))
 
 
