@@ -7,7 +7,8 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.pages import ANA, follow, found, press, sign_in, text_of
+from tests.web.dashboard.blocked_domains import submit
+from tests.web.dashboard.pages import ANA, change, follow, found, press, sign_in, text_of
 from tests.web.dashboard.undo import (
     COLLEAGUE,
     EVIL,
@@ -255,3 +256,64 @@ async def test_the_preview_says_what_will_happen_to_each_link(
     assert sorted(await found(browser, state="active")) == ["gone", "off"]
     changes = (await links.service.history(ADMIN, "refused", 10)).changes
     assert all(change.fields.get("enabled") != (False, True) for change in changes), "it was enabled for a moment"
+
+
+def offered(result: httpx.Response) -> list[str]:
+    """Return the codes of the links that the result offers to enable."""
+    return re.findall('name="code" value="([^"]+)" checked', result.text)
+
+
+async def test_a_repaired_link_that_stays_disabled_can_be_enabled_in_the_result(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = await create(links, clock, "pricing", "active")
+    await links.service.update(INTRUDER, "pricing", Change(EVIL), NO_HOSTS)
+    await links.service.update(INTRUDER, "active", Change(title="Spam"), NO_HOSTS)
+    await submit(browser, domain="evil.example", disable="yes", **{"total:evil.example": "1"})
+    page = await preview(browser, since)
+    assert f"Will be: {GOOD} This link stays disabled." in text_of(page) and page.text.count("stays disabled") == 1
+    result = await confirm(browser, page)
+    assert offered(result) == ["pricing"] and "Other links may" not in result.text
+    assert 'action="/ui/change"' in result.text and 'name="action" value="enable"' in result.text
+    await change(browser, action="enable", code=offered(result))
+    assert await found(browser, state="disabled") == []
+
+
+async def test_enabling_is_not_offered_for_links_that_an_undo_has_disabled(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, "retired")
+    await change(browser, action="disable", code="retired")
+    earlier = await create(links, clock, "other")
+    await links.service.update(INTRUDER, "retired", Change(title="Spam"), NO_HOSTS)
+    clock.advance(minutes=1)
+    later = clock()
+    await links.service.update(INTRUDER, "retired", Change(enabled=True), NO_HOSTS)
+    await create(links, clock, "prize", by=INTRUDER)
+    for since in (later, earlier):
+        result = await confirm(browser, await preview(browser, since))
+        assert "retired disabled" in text_of(result) and "Still disabled" not in result.text
+
+
+async def test_enabling_is_not_offered_for_a_link_to_a_blocked_domain(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = await create(links, clock, "cat")
+    await links.service.update(INTRUDER, "cat", Change(title="Spam"), NO_HOSTS)
+    await submit(browser, domain="example.com", disable="yes", **{"total:example.com": "1"})
+    result = await confirm(browser, await preview(browser, since))
+    assert "/cat example.com is blocked." in text_of(result) and 'value="enable"' not in result.text
+
+
+@pytest.mark.parametrize("count", [1, 11])
+async def test_a_long_result_prefers_the_links_that_stay_disabled(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, count: int
+) -> None:
+    codes = [f"link{number:02}" for number in range(12)]
+    since = await create(links, clock, *codes)
+    for code in codes:
+        await links.service.update(INTRUDER, code, Change(EVIL), NO_HOSTS)
+    await change(browser, action="disable", code=codes[:count])
+    result = await confirm(browser, await preview(browser, since))
+    assert len(offered(result)) == min(count, 10)
+    assert ("Other links may also still be disabled." in result.text) == (count > 10)

@@ -15,7 +15,9 @@ from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.errors import InvalidParameter
 from urlshortener.link_key import is_link_key
 from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX, BulkUndo, UndoPlan, UndoScope, UndoStep
-from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
+from urlshortener.links.link import Link
+from urlshortener.links.reversal import SEARCHED_CHANGES
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -59,7 +61,7 @@ class _Progress:
     undone: int
     incomplete: int
     review: Sequence[str]  # the codes of the first incomplete links
-    examples: Sequence[str]  # the codes of the first links whose changes were undone
+    examples: Sequence[str]  # the codes of some links whose changes were undone, beginning with disabled ones
     disabled_examples: Sequence[str]  # the codes of the first new links that were disabled
     cursor: ChangeCursor | None
 
@@ -79,13 +81,15 @@ class _Progress:
         others = [plan.link.code for plan in review if not plan.may_be_hijacked]
         incomplete = {*urgent, *others}
         disabled = [plan.link.code for plan in step.plans if plan.is_new and plan.link.code not in incomplete]
-        undone = [plan.link.code for plan in step.plans if not plan.is_new and plan.link.code not in incomplete]
+        undone = [plan for plan in step.plans if not plan.is_new and plan.link.code not in incomplete]
+        still_disabled = [plan.link.code for plan in undone if _stays_disabled(plan)]
+        other_undone = [plan.link.code for plan in undone if not _stays_disabled(plan)]
         return _Progress(
             self.disabled + len(disabled),
             self.undone + len(undone),
             self.incomplete + len(review),
             [*urgent, *self.review, *others][:_MAX_LISTED_FOR_REVIEW],
-            [*self.examples, *undone][:_MAX_LISTED_AS_UNDONE],
+            [*still_disabled, *self.examples, *other_undone][:_MAX_LISTED_AS_UNDONE],
             [*self.disabled_examples, *disabled][:_MAX_LISTED_AS_UNDONE],
             step.next,
         )
@@ -129,13 +133,17 @@ class UndoPage:
         if "undone" in request.query_params and not may_be_forged(request):
             done = _Progress.read(request.query_params.multi_items())
             links = await self._links.get_many(principal, done.review)
+            undone_links = await self._links.get_many(principal, done.examples)
+            still_disabled = await self._find_still_disabled(principal, undone_links.values())
             return await render(
                 "undo_result.html",
                 name=scope.author,
                 credentials=credentials,
                 done=done,
                 links=links.values(),
-                undone_links=(await self._links.get_many(principal, done.examples)).values(),
+                undone_links=undone_links.values(),
+                still_disabled=still_disabled,
+                blocked_domains={link.code: self._links.blocked_domains_of(link) for link in still_disabled},
                 disabled_links=(await self._links.get_many(principal, done.disabled_examples)).values(),
                 skipped_links=skipped_links.values(),
                 preview_url=_url(scope),
@@ -174,6 +182,7 @@ class UndoPage:
             has_activity=bool(step.cursors or last_kept),
             older_url=older and _url(scope, older),
             describe=describe,
+            stays_disabled=_stays_disabled,
             zone=zone,
         )
 
@@ -183,6 +192,12 @@ class UndoPage:
         cursor = parse_change_cursor(request.query_params.get("before", ""))
         skipped = _parse_skipped(scope.skipped ^ {code})
         return redirect(f"{_url(replace(scope, skipped=skipped), cursor)}#skip-{quote(code)}")
+
+    async def _find_still_disabled(self, principal: Principal, links: Iterable[Link]) -> Sequence[Link]:
+        """Return the disabled links, except those that this undo or an earlier one has disabled."""
+        disabled = {link.code: link for link in links if not (link.enabled or link.is_deleted)}
+        histories = await self._links.histories(principal, disabled, SEARCHED_CHANGES)
+        return [disabled[code] for code in sorted(histories) if not _may_be_disabled_by_undo(histories[code])]
 
     async def _start_of_burst(self, scope: UndoScope) -> datetime:
         """Go back from `since` to the first action after a pause, or as far as _MAX_READS allows."""
@@ -225,6 +240,16 @@ def _outcome(plan: UndoPlan) -> _Outcome:
     if plan.is_new or "enabled" in plan.values:
         return _Outcome.ENABLED if plan.values.get("enabled") else _Outcome.DISABLED
     return _Outcome.REVERTED
+
+
+def _stays_disabled(plan: UndoPlan) -> bool:
+    return not plan.link.enabled and _outcome(plan) in (_Outcome.REVERTED, _Outcome.RESTORED)
+
+
+def _may_be_disabled_by_undo(history: LinkHistory) -> bool:
+    """For a disabled link. Also true if this page of its history does not say who disabled it."""
+    name = next((change.changed_by for change in history.changes if "enabled" in change.fields), None)
+    return history.next is not None if name is None else name.startswith(UNDO_NAME_PREFIX)
 
 
 def _count_that_fit(step: UndoStep, scope: UndoScope) -> int:
