@@ -155,9 +155,17 @@ async def test_a_domain_or_its_parent_is_blocked_and_its_links_are_disabled_in_o
     assert follow(form, "Show 1 link") == "/ui?domain=www.evil.example"
     assert follow(form, "Show 3 links") == "/ui?domain=evil.example"
     result = text_of(await block_and_disable(browser, form, domain))
-    assert message in result and "This domain is blocked" in result
+    assert f"{domain} is blocked. {message}" in result and "This domain is blocked" in result
     assert await found(browser, state="active") == active
     assert listed(await browser.get(PAGE)) == [domain]
+
+
+async def test_the_list_confirms_only_a_real_block(browser: httpx.AsyncClient) -> None:
+    url = "/ui?domain=call-us.evil.example&done=disable&count=4"
+    assert "is blocked." not in text_of(await browser.get(url))
+    await submit(browser, domain="evil.example")
+    assert " evil.example is blocked. Disabled 4 links." in text_of(await browser.get(url))
+    assert "is blocked." not in text_of(await browser.get(url.replace("disable", "add_tag")))
 
 
 async def test_the_single_step_needs_a_confirmation_if_more_links_match_than_the_form_says(

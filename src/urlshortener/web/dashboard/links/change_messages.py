@@ -59,6 +59,7 @@ OPPOSITES = {"add_tag": "remove_tag", "remove_tag": "add_tag", "enable": "disabl
 _IMPORT_RESULTS = {"update": Message("Updated %(links)s.")}
 _RESULTS = {action: result for action, (_, result) in ACTIONS.items()} | _UNDO_RESULTS | _IMPORT_RESULTS
 _ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
+_BLOCKED = Message("%(domain)s is blocked.")
 _RESTORED_AS_DISABLED = Message("Links to blocked domains are restored as disabled.")
 
 
@@ -81,6 +82,13 @@ def with_restore_note(message: str, service: LinkService, restored: Iterable[Lin
     """Append a note if some of the restored links stay disabled."""
     if message and any(map(service.blocked_domains_of, restored)):
         return f"{message} {translate(_RESTORED_AS_DISABLED)}"
+    return message
+
+
+def with_block_note(message: str, query: QueryParams, blocked_domain: str) -> str:
+    """After links were disabled, also confirm the block. `blocked_domain` must come from the blocklist, not the URL."""
+    if message and blocked_domain and query.get("done") == "disable":
+        return f"{translate(_BLOCKED, domain=blocked_domain)} {message}"
     return message
 
 

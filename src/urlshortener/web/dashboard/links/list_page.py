@@ -47,7 +47,12 @@ from urlshortener.web.dashboard.link_form import (
     with_typed_tag,
 )
 from urlshortener.web.dashboard.links.change_form import FailedChange
-from urlshortener.web.dashboard.links.change_messages import is_large_change, message_of, with_restore_note
+from urlshortener.web.dashboard.links.change_messages import (
+    is_large_change,
+    message_of,
+    with_block_note,
+    with_restore_note,
+)
 from urlshortener.web.dashboard.links.list_undo import Undo
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, SORTS, STATES, ListView, common_tags
 from urlshortener.web.dashboard.links.list_view import PERIODS as LIST_PERIODS
@@ -281,6 +286,8 @@ class ListPages:
         undo = Undo.from_url(request)
         changed = {*request.query_params.getlist("changed"), *undo.versions}
         has_form = principal.has(Role.EDITOR) and not is_partial(request)
+        blocked_domain = view.domain and self._links.find_blocked_domain(view.domain)
+        message = await self._message(request, principal, deleted, undo, page)
         response = await render(
             "links.html",
             form={**dict.fromkeys(NEW_LINK_FIELDS, ""), **form},
@@ -298,7 +305,7 @@ class ListPages:
             has_space="space" in request.query_params,
             replaced=await self._find_link(principal, form.get("replaces") or request.query_params.get("replaces")),
             restored=await self._find_link(principal, _restored_code(request)),
-            message=await self._message(request, principal, deleted, undo, page),
+            message=with_block_note(message, request.query_params, blocked_domain),
             deleted=deleted,
             undo=undo,
             has_undo_failed=request.query_params.get("done") in ("undo_failed", "undo_partly_failed"),
@@ -309,7 +316,7 @@ class ListPages:
             deleted_code=deleted_code,
             authors=authors,
             newest_key=await self._keys.find_newest_replacement(principal, view.created_by),
-            is_domain_blocked=view.domain and self._links.find_blocked_domain(view.domain),
+            is_domain_blocked=bool(blocked_domain),
             to_blocked_domains={link.code for link in page.links if self._links.blocked_domains_of(link)},
             suggested_tags=common_tags(page.links),
             total=total,
