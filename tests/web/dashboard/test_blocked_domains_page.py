@@ -132,10 +132,10 @@ async def test_the_page_says_that_it_does_not_cover_other_spaces(
 
 async def test_the_parent_of_a_blocked_subdomain_is_suggested_but_not_blocked(browser: httpx.AsyncClient) -> None:
     page = await submit(browser, domain="www.evil.example")
-    form = await browser.get(follow(page, "Block evil.example and all its subdomains…"))
+    form = await browser.get(follow(page, re.escape("Block evil.example and all its subdomains (0 links)…")))
     assert "evil.example (0 links)" in text_of(form) and 'value="evil.example"' in form.text
     for domain in ("evil.example", "www.evil.example", "203.0.113.9"):
-        assert "all its subdomains…" not in (await submit(browser, domain=domain)).text
+        assert "all its subdomains" not in (await submit(browser, domain=domain)).text
 
 
 @pytest.mark.parametrize(
@@ -218,13 +218,11 @@ async def test_disabling_is_not_offered_without_links(browser: httpx.AsyncClient
     assert 'name="disable"' not in (await browser.get(PAGE, params={"domain": "www.evil.example"})).text
 
 
-async def test_the_page_says_if_more_links_lead_to_the_parent_domain(browser: httpx.AsyncClient) -> None:
-    notice = "More links lead to this domain or its subdomains."
-    await shorten(browser, "https://login.evil.example/")
-    page = await submit(browser, domain="login.evil.example")
-    assert notice not in text_of(page)
-    await shorten(browser, "https://cdn.evil.example/")
-    assert follow(await browser.get(page.url), notice) == "/ui?domain=evil.example"
+async def test_the_button_for_the_parent_domain_counts_its_links(browser: httpx.AsyncClient) -> None:
+    for host in ("login", "cdn"):
+        await shorten(browser, f"https://{host}.evil.example/")
+    page = await submit(browser, domain="https://login.evil.example/x")
+    assert re.search(r'class="button[^>]*>Block evil.example and all its subdomains \(2 links\)…</a>', page.text)
 
 
 @pytest.mark.parametrize(
