@@ -317,3 +317,13 @@ async def test_a_long_result_prefers_the_links_that_stay_disabled(
     result = await confirm(browser, await preview(browser, since))
     assert len(offered(result)) == min(count, 10)
     assert ("Other links may also still be disabled." in result.text) == (count > 10)
+
+
+async def test_the_preview_says_why_it_does_not_list_disabled_new_links(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = clock()
+    await create(links, clock, "prize", by=INTRUDER)
+    await change(browser, action="disable", code="prize")
+    text = text_of(await preview(browser, since))
+    assert "prize" not in text and "already disabled are not listed" in text
