@@ -393,3 +393,16 @@ async def test_the_undo_includes_the_whole_latest_burst_of_changes(
 
     only_last = await browser.get("/ui/activity/undo", params={"name": "admin", "since": clock.at.isoformat()})
     assert (await browser.get(follow(only_last, "Include them"), follow_redirects=True)).url == preview.url
+
+
+@pytest.mark.parametrize("count", [1, 4])
+async def test_enabling_is_not_called_undone_if_the_links_were_disabled_again(
+    browser: httpx.AsyncClient, links: Links, count: int
+) -> None:
+    codes = [f"link{number}" for number in range(count)]
+    await links.service.create_many(ADMIN, [NewLink("https://example.com/", code) for code in codes], NO_HOSTS)
+    for author, enabled in ((ADMIN, False), (INTRUDER, True), (ADMIN, False)):
+        for code in codes:
+            await links.service.update(author, code, Change(enabled=enabled), NO_HOSTS)
+    page = await browser.get("/ui/activity?name=ci")
+    assert "currently disabled" in text_of(page) and ">undone<" not in page.text
