@@ -146,14 +146,14 @@ async def test_the_preview_suggests_skipping_a_new_link_only_if_the_admin_has_ch
 ) -> None:
     since = clock()
     await create(links, clock, "cat", by=INTRUDER)
-    for principal, change, is_suggested in (
+    for principal, edit, is_suggested in (
         (ADMIN, Change(title="Checked"), False),
         (ADMIN, Change(target=f"{GOOD}repaired"), True),
         (INTRUDER, Change(expired_url=EVIL), False),
         (ADMIN, Change(target=GOOD), False),
         (ADMIN, Change(expired_url=None), True),
     ):
-        await links.service.update(principal, "cat", change, NO_HOSTS)
+        await links.service.update(principal, "cat", edit, NO_HOSTS)
         assert ("skip it if it should keep working" in text_of(await preview(browser, since))) is is_suggested, change
 
 
