@@ -69,11 +69,16 @@ def suggest_command(settings: Settings) -> str | None:
     return f"{variables} {command}"
 
 
+def absolute_sqlite_url(url: BackendUrl) -> str:
+    """Return a URL for the same file that does not depend on the working directory."""
+    return f"sqlite:///{quote(str(Path(url.path).absolute()))}"
+
+
 def _backup_variables(settings: Settings) -> dict[str, str]:
     """Return the settings that locate the data, and those that are needed to count the events in the spool."""
     return {
-        "LINKS_URL": f"sqlite:///{quote(str(Path(settings.links_url.path).absolute()))}",
-        "STATS_URL": f"sqlite:///{quote(str(Path(settings.stats_url.path).absolute()))}",
+        "LINKS_URL": absolute_sqlite_url(settings.links_url),
+        "STATS_URL": absolute_sqlite_url(settings.stats_url),
         "SPOOL_DIR": str(settings.spool_dir.absolute()),
         "TIMEZONE": str(settings.timezone),
         "GEO_DATABASE": str(settings.geo_database.absolute() if settings.geo_database else ""),

@@ -4,6 +4,7 @@ import functools
 import os
 import socket
 from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
 from typing import Any
 
 from fastapi import APIRouter
@@ -47,6 +48,7 @@ Examine = Callable[[AnalyticsRepository], Awaitable[Sequence[Finding]]]
 
 
 # The system that each URL scheme in the settings stands for.
+_PATH_VARIABLES = ("SPOOL_DIR", "BLOCKED_DOMAINS", "GEO_DATABASE", "BRAND_LOGO")
 _SYSTEMS = {
     "postgresql": "PostgreSQL",
     "sqlite": "SQLite",
@@ -133,9 +135,16 @@ def _dashboard(stores: Stores, services: Services, settings: Settings, examine: 
 
 
 def _doctor_variables(settings: Settings) -> dict[str, str | None]:
-    """Return the environment variables that `doctor` needs to check this service."""
+    """Return the environment variables that `doctor` needs to check this service, in any working directory."""
     not_needed = ("ADMIN_TOKEN", "VISITOR_SECRET")  # these prefixes also match the _FILE variants
     variables = {name: value for name, value in find_variables(os.environ).items() if not name.startswith(not_needed)}
+    for name, value in variables.items():
+        if value and (name in _PATH_VARIABLES or name.endswith("_FILE")):
+            variables[name] = str(Path(value).absolute())
+    for name, url in {"LINKS_URL": settings.links_url, "STATS_URL": settings.stats_url}.items():
+        if url.scheme == "sqlite" and variables.keys() & {name, f"{name}_FILE"}:  # such a URL has no password
+            variables.pop(f"{name}_FILE", None)
+            variables[name] = backup.absolute_sqlite_url(url)
     return {**variables, "DATA_DIR": str(settings.data_dir.absolute())}
 
 

@@ -1,6 +1,7 @@
 """The page "Health"."""
 
 import asyncio
+import os
 import re
 import shlex
 import sys
@@ -18,6 +19,7 @@ from starlette.requests import Request
 
 from tests.web.dashboard.pages import text_of
 from urlshortener.bootstrap.backup import suggest_command
+from urlshortener.bootstrap.listeners import _doctor_variables
 from urlshortener.cli.machine_checks import check_backup
 from urlshortener.errors import StoreUnavailable
 from urlshortener.findings import BACKUP, MISSING_CLICKS, Finding, Level, error, note, ok
@@ -191,3 +193,15 @@ async def test_with_a_warning_the_page_does_not_say_that_everything_works(
     text = text_of(await browser.get("/ui/health"))
     assert "No errors, but check this The service is working." in text
     assert "Everything works." not in text
+
+
+async def test_the_commands_work_in_any_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    paths = {"DATA_DIR": "data", "SPOOL_DIR": "spool", "BLOCKED_DOMAINS": "blocked", "EVENTS_PASSWORD_FILE": "secret"}
+    environ = {**paths, "LINKS_URL": "sqlite:///links.db", "STATS_URL": "redis://:hidden@cache/0"}
+    (tmp_path / "secret").write_text("hidden")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(os, "environ", environ)
+    variables = _doctor_variables(Settings.read(environ))
+    absolute = {name: str(tmp_path / path) for name, path in paths.items()}
+    assert variables == {**absolute, "LINKS_URL": f"sqlite:///{tmp_path}/links.db", "STATS_URL": None}
+    assert "working directory" not in await show(health_page())
