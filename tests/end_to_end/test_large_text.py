@@ -34,3 +34,12 @@ def test_no_page_is_wider_than_the_screen(chromium: Browser, url: str, locale: s
                 if excess := page.evaluate("document.documentElement.scrollWidth - innerWidth"):
                     too_wide[name, is_open] = excess
         assert not too_wide
+
+
+def test_with_normal_text_each_campaign_source_has_one_line_and_a_bar(chromium: Browser, url: str) -> None:
+    with new_page(chromium, has_errors=True, viewport={"width": 360, "height": 740}) as page:
+        page.request.post(f"{url}/ui/sign-in", form={"key": API_KEY}, headers={"Origin": url}, max_redirects=0)
+        page.goto(url + PAGES["tag"])
+        row = page.locator("#by-source tbody tr").first
+        assert len(set(row.evaluate("row => [...row.cells].map(cell => cell.getBoundingClientRect().top)"))) == 1
+        assert row.locator("svg").is_visible()

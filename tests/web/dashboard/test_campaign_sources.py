@@ -3,7 +3,7 @@
 import csv
 import re
 from collections.abc import Mapping
-from datetime import timedelta
+from datetime import date, timedelta
 from unittest.mock import AsyncMock
 
 import httpx
@@ -12,6 +12,9 @@ import pytest
 from tests.web.conftest import Clock, access_event
 from tests.web.dashboard.imports import check
 from tests.web.dashboard.pages import figures, follow, shorten, text_of
+from urlshortener.analytics.access_record import day_number
+from urlshortener.analytics.day_archive import DayArchive
+from urlshortener.analytics.day_record import CLICKS
 from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.web.dashboard.clicks.comparison import MAX_LINKS_WITH_PREVIOUS
@@ -190,7 +193,7 @@ async def test_trends_of_sources_are_not_shown_if_they_could_leave_out_links(
     browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, path: str, count: int
 ) -> None:
     await create_clicked_links(browser, stats, clock, {f"utm_source={number}": 1 for number in range(count)})
-    await create_last_weeks_clicks(stats, clock, 1)
+    await create_last_weeks_clicks(stats, clock, 20)
     page = await browser.get(path, params={"period": "7d"})
     text = text_of(page)
     assert "Campaign source (UTM)" in text and "by-source" not in page.text
@@ -203,9 +206,30 @@ async def test_sources_with_one_link_each_have_trends_only_on_the_page_of_the_ta
     await create_clicked_links(browser, stats, clock, {"utm_source=mail": 2, "utm_source=radio": 1})
     await create_last_weeks_clicks(stats, clock, 1, 1)
     page = await browser.get("/ui/tags/sale?period=7d")
-    assert "mail2 1 – radio1 1 –" in text_of(page)
-    text = text_of(await browser.get(follow(page, "Show the trend of each link")))
+    assert "SourceClicksPrevious mail2 1 radio1 1" in text_of(page)
+    text = text_of(await browser.get(follow(page, "Compare these links")))
     assert "radio" in text and "Campaign source" not in text
+
+
+@pytest.mark.parametrize(("last_week", "is_suggested"), [(40, True), (30, False)])
+async def test_after_a_late_start_the_last_7_days_are_suggested_if_a_source_has_a_trend_there(
+    browser: httpx.AsyncClient,
+    stats: SqliteAnalytics,
+    archive: DayArchive,
+    clock: Clock,
+    *,
+    last_week: int,
+    is_suggested: bool,
+) -> None:
+    await create_clicked_links(browser, stats, clock, {"utm_source=mail": 2, "utm_source=radio": 1})
+    await create_last_weeks_clicks(stats, clock, last_week // 2, last_week // 2)
+    await archive.save(day_number(date(2026, 10, 20)), {"link0": {CLICKS: 25}})
+    month = await browser.get("/ui/tags/sale?period=30d")
+    assert "SourceClicksPrevious mail" in text_of(month) and "Compare these links" in month.text
+    assert ("Show trends for the last 7 days" in month.text) == is_suggested
+    if is_suggested:
+        week = text_of(await browser.get(follow(month, "Show trends for the last 7 days")))
+        assert "mail2 20 -90%" in week and "Show trends" not in week
 
 
 async def test_sources_have_no_trends_with_a_filter_or_if_reading_them_fails(
@@ -226,7 +250,7 @@ async def test_a_single_source_has_no_table_of_trends(
     await create_last_weeks_clicks(stats, clock, 1)
     page = await browser.get("/ui/tags/sale?period=7d")
     assert "by-source" not in page.text
-    assert "Campaign source" not in text_of(await browser.get(follow(page, "Show the trend of each link")))
+    assert "Campaign source" not in text_of(await browser.get(follow(page, "Compare these links")))
 
 
 async def test_a_tag_in_the_url_of_all_clicks_opens_the_page_of_this_tag(browser: httpx.AsyncClient) -> None:

@@ -95,6 +95,13 @@ async def test_the_previous_period_ends_with_the_current_quarter_hour(
     assert f"no clicks in the previous period: Sep 25 – Oct 24, 2026{end}" in text_of(page)
 
 
+async def test_the_explanation_names_the_clicks_that_are_in_neither_period(campaign: httpx.AsyncClient) -> None:
+    page = await campaign.get(follow(await campaign.get("/ui/clicks?period=today"), r"Why is it this number\?"))
+    assert "Later clicks on Nov 22, 2026 are in neither period." in text_of(page)
+    ended = await campaign.get("/ui/clicks?from=2026-11-20&to=2026-11-22")
+    assert "neither period" not in (await campaign.get(follow(ended, r"Why is it this number\?"))).text
+
+
 async def test_the_explanation_derives_the_number_of_the_period(
     campaign: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
 ) -> None:

@@ -117,9 +117,9 @@ async def test_the_ranking_links_to_a_comparison_with_the_previous_period(
 ) -> None:
     record = {CLICKS: 2, **Counter(quarter_hour_keys(96 * NOVEMBER_10, NOVEMBER_10, is_bot=False) * 2)}
     await archive.save(NOVEMBER_10, {"cat": record, ALL_LINKS: record})
-    page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Show the trend of each link"))
+    page = await browser.get(follow(await browser.get(f"{path}?period=7d"), "Compare these links"))
     assert "/dog4 0 new /cat1 2 –" in text_of(page)
-    assert "Show the trend of each link" not in (await browser.get(f"{path}?period=today")).text
+    assert "Compare these links" not in (await browser.get(f"{path}?period=today")).text
 
 
 async def test_only_the_csv_file_has_the_previous_period_for_many_links(browser: httpx.AsyncClient) -> None:
@@ -147,13 +147,13 @@ async def test_no_comparison_is_offered_if_the_previous_days_have_been_merged(
     await archive.save(day, {ALL_LINKS: {CLICKS: 1, **Counter(quarter_hour_keys(96 * day, day, is_bot=False))}})
     page = await browser.get("/ui/clicks?from=2026-10-01&to=2026-11-23")  # compared with August and September
     assert figures(page)["Previous period"] == "1" and "Most clicked links" in page.text
-    assert "Show the trend of each link" not in page.text
+    assert "Compare these links" not in page.text
 
 
 async def test_the_page_says_if_the_previous_period_has_no_clicks(browser: httpx.AsyncClient) -> None:
     notice = "There were no clicks in the previous period"
     today = await browser.get(f"{CAT_AND_DOG}&period=today")
-    assert f"{notice}: Nov 22, 2026, until 10:15." in today.text
+    assert f"{notice}: Nov 22, 2026, until\u00a010:15." in today.text
     assert f"{notice}: Nov 21, 2026." in (await browser.get(f"{CAT_AND_DOG}&from=2026-11-22&to=2026-11-22")).text
     assert notice not in (await browser.get(f"{CAT_AND_DOG}&period=7d")).text
 

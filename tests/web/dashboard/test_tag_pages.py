@@ -103,7 +103,7 @@ async def test_the_list_of_tags_loads_the_clicks_of_a_period(
     tags = await campaign.get("/ui/tags")
     urls = re.findall('hx-get="([^"]+)"', (await campaign.get(follow(tags, "7 days"))).text)
     pets, sale = [(await campaign.get(html.unescape(url), headers=REFRESH)).text for url in urls]
-    assert ">14</data>" in pets and ">previously 4<" in pets  # too few earlier clicks for a percentage
+    assert ">14</data>" in pets and ">no trend <br>(4 before)<" in pets  # too few earlier clicks for a percentage
     assert ">21</data>" in sale and ">-50%<" in sale and 'width="50%"' in sale
     monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
     assert ">at least " in (await campaign.get(html.unescape(urls[1]))).text

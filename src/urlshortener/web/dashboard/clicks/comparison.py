@@ -19,7 +19,7 @@ MAX_GRAPH_LINES = 5
 MAX_LINKS_WITH_PREVIOUS = 10
 """Larger comparisons leave out the previous period. With 25 links, reading it made the page 33 % slower."""
 
-_MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
+MIN_FOR_PERCENT = 20  # percentages of fewer clicks would be misleading
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,7 +99,7 @@ def format_change(total: int, previous: Sequence[int] | None, interval: Interval
     probably not in use yet.
     """
     before = sum(previous or ())
-    if previous is None or before < _MIN_FOR_PERCENT:
+    if previous is None or before < MIN_FOR_PERCENT:
         return ""
     if interval == "day" and _starts_late(previous):
         return ""
@@ -139,7 +139,7 @@ def days_in_first_half(days: int) -> int:
 def _starts_late(daily_clicks: Sequence[int]) -> bool:
     """Return whether a period has enough clicks for a trend, but none in its first half."""
     first_half = daily_clicks[: days_in_first_half(len(daily_clicks))]
-    return sum(daily_clicks) >= _MIN_FOR_PERCENT and not any(first_half)
+    return sum(daily_clicks) >= MIN_FOR_PERCENT and not any(first_half)
 
 
 def _interval(period: Period, first_day_with_hours: date) -> str:

@@ -9,7 +9,7 @@ from starlette.responses import Response
 
 from urlshortener.links.link import Link
 from urlshortener.web.dashboard.clicks.reader import Clicks
-from urlshortener.web.dashboard.clicks.source_trends import Trend
+from urlshortener.web.dashboard.clicks.source_trends import Trend, expects_trend_in_last_week
 from urlshortener.web.dashboard.clicks.view import View
 from urlshortener.web.dashboard.render import html_response, render_text
 from urlshortener.web.dashboard.utm_parameters import clicks_by_source
@@ -43,6 +43,7 @@ async def render_clicks(
         target_changes=target_changes or {},
         links=links or {},
         trends=trends,
+        suggests_week=clicks and trends and view.period == "30d" and expects_trend_in_last_week(clicks, trends),
         short_url=short_url,
         by_source=clicks_by_source(clicks.top_links if clicks else {}, links or {}),
     )

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import Unavailable
 from urlshortener.links.link import Link
-from urlshortener.web.dashboard.clicks.comparison import MAX_LINKS_WITH_PREVIOUS, format_change
+from urlshortener.web.dashboard.clicks.comparison import MAX_LINKS_WITH_PREVIOUS, MIN_FOR_PERCENT, format_change
 from urlshortener.web.dashboard.clicks.reader import Clicks, time_limit
 from urlshortener.web.dashboard.utm_parameters import SourceNames, clicks_by_source
 
@@ -51,6 +51,16 @@ async def read_source_trends(
     except Unavailable:
         return {}
     return trends_by_source(clicks.top_links, previous, links) if previous else {}
+
+
+def expects_trend_in_last_week(clicks: Clicks, trends: Mapping[str, Trend]) -> bool:
+    """Return whether the last 7 of 30 days should have a trend for a source, although a late start prevents one now.
+
+    This needs no further reads: if the average source had enough clicks in the week before, at least one source did.
+    """
+    week_before = clicks.series.buckets[-14:-8]  # without its last day, which is only counted in part
+    sources = sum(1 for trend in trends.values() if trend.clicks)
+    return bool(clicks.late_start and sources) and sum(count for _, count in week_before) >= MIN_FOR_PERCENT * sources
 
 
 def _trend_of(codes: Collection[str], totals: Mapping[str, int], previous: Mapping[str, Sequence[int]]) -> Trend:
