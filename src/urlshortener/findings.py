@@ -11,6 +11,8 @@ BACKUP = Message("backup")
 """The subject of the check that there is a recent backup."""
 MISSING_CLICKS = Message("missing clicks")
 """The subject of the check that every redirect was counted."""
+PUBLIC_URL = "PUBLIC_URL"
+"""The subject of the checks of this setting. If it has a value, the value follows."""
 _COMMAND = re.compile(": `([^`]+)`(?: |$)")  # printed on its own line, so that it is easy to copy
 
 

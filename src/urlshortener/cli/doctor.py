@@ -18,7 +18,7 @@ from urlshortener.bootstrap import folder_checks
 from urlshortener.cli import checks, machine_checks, public_url_check
 from urlshortener.cli.explain_count import explain_count
 from urlshortener.errors import ConfigError, Unavailable
-from urlshortener.findings import BACKUP, MISSING_CLICKS, Finding, Level, error
+from urlshortener.findings import BACKUP, MISSING_CLICKS, PUBLIC_URL, Finding, Level, error
 from urlshortener.messages import Message
 from urlshortener.settings import Settings
 
@@ -32,7 +32,7 @@ _CHECKS: Mapping[str, Check] = {
     Message("disk"): machine_checks.check_disk,
     Message("clock"): machine_checks.check_clock,
     BACKUP: machine_checks.check_backup,
-    "PUBLIC_URL": public_url_check.check_public_url,
+    PUBLIC_URL: public_url_check.check_public_url,
     Message("links"): checks.check_links,
     Message("events"): checks.check_events,
     Message("spool"): checks.check_spool,

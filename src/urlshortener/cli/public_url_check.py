@@ -15,7 +15,7 @@ from urlshortener.bootstrap import backends
 from urlshortener.cli.proxy_examples import proxy_examples
 from urlshortener.clock import utc_now
 from urlshortener.errors import Unavailable
-from urlshortener.findings import Finding, Level, error, note, ok
+from urlshortener.findings import PUBLIC_URL, Finding, Level, error, note, ok
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import is_loopback
 from urlshortener.links.selection import ACTIVE, LinkFilter
@@ -53,9 +53,9 @@ async def check_public_url(settings: Settings) -> list[Finding]:
                 host=settings.host,
                 proxy=_proxy_advice(settings),
             )
-            return [Finding("PUBLIC_URL", Level.NOTE, description, advice, proxy_examples(settings))]
-        return [note("PUBLIC_URL", description, advice)]
-    subject = f"PUBLIC_URL {url}"
+            return [Finding(PUBLIC_URL, Level.NOTE, description, advice, proxy_examples(settings))]
+        return [note(PUBLIC_URL, description, advice)]
+    subject = f"{PUBLIC_URL} {url}"
     return [*await _check_answer(subject, settings), *_check_address(subject, settings)]
 
 

@@ -48,7 +48,7 @@ def health_page(
 async def show(page: HealthPage, peer: str = "192.0.2.1", headers: Mapping[str, str] | None = None) -> str:
     PRINCIPAL.set(ana := Principal("ana", Role.ADMIN))
     raw = Headers({"host": "go.example", **(headers or {})}).raw
-    request = Request({"type": "http", "path": "/ui/health", "headers": raw, "client": (peer, 1)})
+    request = Request({"type": "http", "path": "/ui/health", "query_string": b"", "headers": raw, "client": (peer, 1)})
     return text_of(httpx.Response(200, content=bytes((await page.show(request, ana)).body)))
 
 
@@ -85,6 +85,19 @@ async def test_only_long_advice_is_folded(browser: httpx.AsyncClient, findings: 
     findings += [note("clock", "wrong", "Set it."), note("backup", "none", "Make one. " * 40)]
     text = text_of(await browser.get("/ui/health"))
     assert "wrong Set it." in text and "none How to fix this" in text
+
+
+@pytest.mark.parametrize("subject", ["PUBLIC_URL", "PUBLIC_URL http://localhost"])
+async def test_a_link_can_open_the_advice_on_the_public_address(
+    browser: httpx.AsyncClient, findings: list[Finding], subject: str
+) -> None:
+    advice = "Change it. " * 40
+    findings += [note("backup", "none", advice), ok(subject, "answers"), note(subject, "is local", advice)]
+    page = await browser.get("/ui/health?help=address")
+    assert f"Public address ({subject}) is local" in text_of(page)
+    before, row = page.text.split('<div id="address">')
+    assert "<details open>" not in before and "<details open>" in row.partition("</div>")[0]
+    assert "<details open>" not in (await browser.get("/ui/health")).text
 
 
 async def test_the_page_says_that_everything_works(browser: httpx.AsyncClient, findings: list[Finding]) -> None:

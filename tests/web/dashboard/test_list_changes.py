@@ -326,7 +326,7 @@ async def test_pages_warn_of_qr_codes_that_only_work_on_this_computer(browser: h
         cookie = signed_in.headers["Set-Cookie"].partition(";")[0]
         page = await browser.get(path, headers={"Host": host, "Cookie": cookie})
         assert ("on this computer. Do not print" in page.text) is warns
-        assert ('<a href="/ui/health">How to fix this' in page.text) is warns
+        assert ('<a href="/ui/health?help=address#address">How to fix this' in page.text) is warns
 
 
 async def test_the_size_and_the_colours_of_a_qr_code_can_be_chosen(browser: httpx.AsyncClient) -> None:

@@ -9,7 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import Unavailable
-from urlshortener.findings import BACKUP, MISSING_CLICKS, Finding, Level, note, ok
+from urlshortener.findings import BACKUP, MISSING_CLICKS, PUBLIC_URL, Finding, Level, note, ok
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.render import render
@@ -47,15 +47,19 @@ class HealthPage:
         self._started_at = 0.0
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show all findings, problems first."""
+        """Show all findings, problems first. With `help=address` in the query, open the advice on PUBLIC_URL."""
         findings, waiting = await asyncio.gather(self._find(), self._count_waiting())
         findings = [*self._check_proxy(request), *findings]
+        about_address = [f for f in findings if f.subject.partition(" ")[0] == PUBLIC_URL]
         assignments = [f"{name}={shlex.quote(value)}" for name, value in self._variables.items() if value]
         return await render(
             "health.html",
             findings={level.name: [f for f in findings if f.level is level] for level in Level},
             no_clicks_missing=any(f.subject == MISSING_CLICKS and f.level is Level.OK for f in findings),
             recent_backup=next((f for f in findings if f.subject == BACKUP and f.level is Level.OK), None),
+            about_address=about_address,
+            address_problem=next((f for f in reversed(about_address) if f.level is not Level.OK), None),
+            opens_address_help=request.query_params.get("help") == "address",
             waiting=waiting,
             host=request.url.netloc,
             program=" ".join([*assignments, shlex.quote(sys.executable), "-m urlshortener"]),
