@@ -46,9 +46,9 @@ _SPARE_DESCRIPTORS_OPS = 16
 Examine = Callable[[AnalyticsRepository], Awaitable[Sequence[Finding]]]
 """Checks everything that a running service needs."""
 
+_PATH_VARIABLES = ("SPOOL_DIR", "BLOCKED_DOMAINS", "GEO_DATABASE", "BRAND_LOGO")
 
 # The system that each URL scheme in the settings stands for.
-_PATH_VARIABLES = ("SPOOL_DIR", "BLOCKED_DOMAINS", "GEO_DATABASE", "BRAND_LOGO")
 _SYSTEMS = {
     "postgresql": "PostgreSQL",
     "sqlite": "SQLite",
