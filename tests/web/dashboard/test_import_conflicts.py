@@ -33,7 +33,7 @@ async def test_a_conflict_is_not_an_error_and_its_link_is_kept(browser: httpx.As
 
 async def test_each_row_has_its_own_choice(browser: httpx.AsyncClient, links: Links) -> None:
     page = await check(browser, THREE_CONFLICTS)
-    page = await send(browser, choose(page, "rename", choose(page, "update", row="2"), row="5"), update="")
+    page = await send(browser, choose(page, "create", choose(page, "update", row="2"), row="5"), update="")
     assert await codes_with_new_target(links) == {"ant"}
     assert "4 new links, 1 conflict." in text_of(page) and "Review or undo the change" in page.text
     await create(browser, TableForm(page.text).fields)
@@ -53,7 +53,7 @@ async def test_the_update_can_be_selected_in_all_rows(browser: httpx.AsyncClient
     assert await codes_with_new_target(links) == {"ant", "bee", "cat"}
 
 
-@pytest.mark.parametrize("action", ["keep", "update", "rename"])
+@pytest.mark.parametrize("action", ["keep", "update", "create"])
 async def test_a_typed_code_replaces_the_choice(browser: httpx.AsyncClient, links: Links, action: str) -> None:
     page = await check(browser, ONE_CONFLICT)
     await create(browser, choose(page, action, corrected(page, "ant", "typed")))
@@ -75,7 +75,7 @@ async def test_a_conflict_is_counted_separately_from_errors(browser: httpx.Async
 
 async def test_another_error_in_the_row_is_shown_if_it_becomes_a_new_link(browser: httpx.AsyncClient) -> None:
     page = await check(browser, f"url,code,expires_at\n{NEW},ant,soon")
-    assert "soon is not a date" in text_of(await send(browser, choose(page, "rename")))
+    assert "soon is not a date" in text_of(await send(browser, choose(page, "create")))
 
 
 async def test_kept_links_stay_kept_when_the_new_rows_are_left_out(browser: httpx.AsyncClient, links: Links) -> None:

@@ -35,7 +35,7 @@ async def test_a_free_code_is_suggested_for_an_invalid_or_taken_one(
         await shorten(browser, "https://example.com/old", code=code)
     page = await check(browser, "url,code\n" + "".join(f"example.com/{n},{code}\n" for n, code in enumerate(codes)))
     assert suggestions(page) == suggested
-    assert re.findall(r'(?:<noscript>\(e\.g\.|value="rename) ([\w-]+)', page.text) == suggested
+    assert re.findall(r'(?:<noscript>\(e\.g\.|value="create) ([\w-]+)', page.text) == suggested
 
 
 @pytest.mark.parametrize(

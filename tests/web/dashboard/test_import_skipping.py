@@ -194,7 +194,7 @@ async def test_a_repeated_row_with_a_code_has_one_message_and_is_skipped(browser
         assert "1 link created 1 repeated row was skipped." in text_of(result)
 
 
-async def test_leaving_out_a_skipped_copy_needs_no_other_preview(browser: httpx.AsyncClient) -> None:
+async def test_leaving_out_a_skipped_copy_needs_no_second_preview(browser: httpx.AsyncClient) -> None:
     page = await check(browser, "url,code" + "\nexample.com/a,ant" * 3)
     fields = [*TableForm(page.text).fields, ("leave_out", "1")]
     checked = await send(browser, fields, check="yes")

@@ -159,5 +159,5 @@ class Importer:
 
 
 def errors_to_correct(errors: Errors, kept: Container[int] = ()) -> Errors:
-    """Return the errors that the user must correct. Rows whose link exists, or is to be `kept`, are skipped."""
+    """Return the errors that the user must correct. Rows in `kept` and rows whose link exists are skipped."""
     return {each: error for each, error in errors.items() if not (isinstance(error, LinkExists) or each in kept)}

@@ -103,8 +103,10 @@ async def _submit_checked(
     checksum = _decode(texts.get("copies", b""))
     copies_changed = bool(checksum) and checksum != await asyncio.to_thread(lambda: table.copies_checksum)
     # Enter presses the button that creates links, even if an update was chosen.
-    skips_update = bool(choices.updated) and "update" not in texts
-    wants_preview = table.is_reassigned or copies_changed or skips_update or bool(texts.keys() & _PREVIEW_FIELDS)
+    has_unconfirmed_update = bool(choices.updated) and "update" not in texts
+    wants_preview = (
+        table.is_reassigned or copies_changed or has_unconfirmed_update or bool(texts.keys() & _PREVIEW_FIELDS)
+    )
     has_cells_to_show = (table.unused or table.left_out) and (wants_preview or "back" in texts)
     if not (state.done or state.existing or has_cells_to_show or any(map(any, table.rows))):
         raise InvalidBody(Message("The table is empty."))

@@ -49,9 +49,9 @@ async def show_preview(
     # In a table of new links, a code may be taken by accident. So the user chooses what happens to each existing link.
     expects_targets = not (choices or nothing_created or findings.created) and _is_about_existing_links(table, findings)
     retargeted = new_targets if expects_targets else set()
-    has_choices = bool(choices or new_targets) and not expects_targets
-    to_choose = list(islice(findings.updates, MAX_UPDATES)) if has_choices else []
-    not_new = {*findings.existing, *retargeted, *to_choose}
+    offers_choices = bool(choices or new_targets) and not expects_targets
+    conflict_rows = list(islice(findings.updates, MAX_UPDATES)) if offers_choices else []
+    not_new = {*findings.existing, *retargeted, *conflict_rows}
     errors = {each: text for each, text in findings.errors.messages.items() if each not in not_new}
     return await render(
         "import_table.html",
@@ -68,10 +68,10 @@ async def show_preview(
         new_count=count - len(not_new),
         state=state,
         errors=errors,
-        to_choose=to_choose,
+        conflict_rows=conflict_rows,
         choices=choices,
         keeps_all=findings.updates.keys() <= choices.kept_positions(table),
-        folded_codes=table.first_part().folded_codes if to_choose else (),
+        folded_codes=table.first_part().folded_codes if conflict_rows else (),
         retargeted=retargeted,
         suggested_codes=findings.errors.suggested_codes,
         conflicts=findings.errors.conflicts,

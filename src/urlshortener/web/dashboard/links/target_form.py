@@ -82,7 +82,7 @@ async def show_target_form(
         has_inactive_links=any(not link.enabled or (link.expires_at and link.expires_at <= now) for link in links),
         now=now,
         is_suggested="suggested_target" in form,
-        is_new="new_target" not in form,
+        is_first_view="new_target" not in form,
         is_preview_outdated="previewed_target" in form,
         previous_target=await _find_previous_target(service, principal, links) if can_suggest else "",
         errors={"new_target": error_message(error)} if error else {},
