@@ -86,7 +86,7 @@ def test_selected_links_get_a_new_target_after_a_preview(chromium: Browser, syst
         if look != "wide":
             page.get_by_text("Actions", exact=True).click()
         page.get_by_role("button", name="Change target").click()
-        expect(page.get_by_label("New target")).to_be_focused()
+        expect(page.get_by_label("New target")).to_have_value("https://old.example/")
         page.get_by_label("New target").fill("new.example")
         page.keyboard.press("Enter")
         expect(page.get_by_text("https://new.example/?utm_source=print")).to_be_visible()

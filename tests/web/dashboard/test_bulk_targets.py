@@ -170,9 +170,9 @@ async def test_links_that_were_moved_together_can_be_moved_back(
 async def test_a_shared_target_can_be_edited_instead_of_typed_again(browser: httpx.AsyncClient) -> None:
     codes = ["mail", "print"]
     form = await change(browser, action="set_target", code=codes)
-    assert f'required value="{OLD}" autofocus' in form.text and "previewed_target" not in form.text
+    assert f'required value="{OLD}">' in form.text and "previewed_target" not in form.text
     await confirm(browser, await change(browser, action="set_target", new_target=NEW, code=["mail"]), NEW)
-    assert 'required value=""' in (await change(browser, action="set_target", code=codes)).text
+    assert 'required value="" autofocus' in (await change(browser, action="set_target", code=codes)).text
 
 
 async def test_the_form_offers_a_search_for_other_links_to_the_old_page(browser: httpx.AsyncClient) -> None:
