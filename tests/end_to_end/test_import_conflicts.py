@@ -53,4 +53,36 @@ def test_a_saved_title_is_below_its_field(chromium: Browser, system: System) -> 
     with new_page(chromium, viewport={"width": 1280, "height": 800}) as page:
         preview(page, system, f"url,code,title\nexample.com/moved,{code},Moved")
         field, saved = (page.locator(each).bounding_box() for each in ("#title-0", ".saved-value"))
-        assert field and saved and saved["x"] == field["x"]
+        assert field and saved and saved["x"] == field["x"] and saved["y"] >= field["y"] + field["height"]
+
+
+def test_restoring_the_code_restores_the_label_of_the_button(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium) as page:
+        preview(page, system, f"url,code\nexample.com/moved,{code}")
+        button = page.locator("[data-create]")
+        page.locator("#code-0").fill(f"{code}-typed")
+        page.locator("#code-0").fill(code)
+        expect(button).to_have_text("Keep the existing link", use_inner_text=True)
+        page.get_by_label("Keep it, and create").check()
+        expect(button).to_have_text("Create 1 link", use_inner_text=True)
+
+
+def test_the_button_that_skips_errors_matches_the_choice_without_scripts(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium, java_script_enabled=False) as page:
+        preview(page, system, f"url,code\nexample.com/moved,{code}\nno address,")
+        button = page.locator("[name=finish]")
+        expect(button).to_have_text("Skip rows with errors and finish", use_inner_text=True)
+        page.get_by_label("Keep it, and create").check()
+        expect(button).to_have_text("Skip rows with errors and create the others", use_inner_text=True)
+
+
+def test_a_conflict_does_not_widen_the_page(chromium: Browser, system: System) -> None:
+    code = create_link(system)
+    with new_page(chromium, viewport={"width": 1280, "height": 800}) as page:
+        preview(page, system, f"url,code\nexample.com/moved,{code}")
+        expect(page.locator(".choice")).to_be_visible()
+        width = page.locator("main").evaluate("main => main.offsetWidth")
+        page.goto(f"{pages_of(system)}/ui")
+        assert page.locator("main").evaluate("main => main.offsetWidth") == width

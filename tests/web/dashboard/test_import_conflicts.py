@@ -1,12 +1,16 @@
 """If a table of new links has the code of an existing link, the user chooses what happens to that link."""
 
+from unittest.mock import patch
+
 import httpx
 import pytest
 
 from tests.web.conftest import Links
 from tests.web.dashboard.imports import TableForm, check, choose, corrected, create, finish, send
 from tests.web.dashboard.pages import shorten, text_of
+from urlshortener.errors import Unavailable
 from urlshortener.principal import ADMIN
+from urlshortener.web.dashboard.imports import preview
 
 OLD, NEW = "https://example.com/old", "https://example.com/new"
 ONE_CONFLICT = f"url,code\n{NEW},ant\n{NEW},dog\n{NEW},eel"
@@ -35,8 +39,10 @@ async def test_each_row_has_its_own_choice(browser: httpx.AsyncClient, links: Li
     page = await check(browser, THREE_CONFLICTS)
     page = await send(browser, choose(page, "create", choose(page, "update", row="2"), row="5"), update="")
     assert await codes_with_new_target(links) == {"ant"}
-    assert "4 new links, 1 conflict." in text_of(page) and "Review or undo the change" in page.text
-    await create(browser, TableForm(page.text).fields)
+    assert "/cat stays as it is. Now create the 4 new links." in text_of(page) and "Choose whether" not in page.text
+    assert "Review or undo the change" in page.text
+    result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
+    assert "2 links already existed. If you updated any of them, the changes are saved." in text_of(result)
     assert await codes_with_new_target(links) == {"ant", "bee-2", "dog", "eel", "fox"}
 
 
@@ -47,7 +53,7 @@ async def test_enter_saves_nothing_if_an_update_is_chosen(browser: httpx.AsyncCl
 
 
 async def test_the_update_can_be_selected_in_all_rows(browser: httpx.AsyncClient, links: Links) -> None:
-    page = await send(browser, TableForm((await check(browser, THREE_CONFLICTS)).text).fields, update_all="yes")
+    page = await send(browser, choose(await check(browser, THREE_CONFLICTS), "create", row="2"), update_all="yes")
     assert not await codes_with_new_target(links)
     await send(browser, TableForm(page.text).fields, update="")
     assert await codes_with_new_target(links) == {"ant", "bee", "cat"}
@@ -70,7 +76,7 @@ async def test_a_conflict_is_counted_separately_from_errors(browser: httpx.Async
     page = await send(browser, TableForm(page.text).fields)
     assert "1 link cannot be created yet: row 5." in text_of(page) and "create /ant-2" in text_of(page)
     result = await browser.get((await finish(browser, page)).headers["Location"])
-    assert "2 links created 1 link already existed. 1 row was skipped" in text_of(result)
+    assert "2 links created 1 link already existed." in text_of(result) and "1 row was skipped" in text_of(result)
 
 
 async def test_another_error_in_the_row_is_shown_if_it_becomes_a_new_link(browser: httpx.AsyncClient) -> None:
@@ -84,3 +90,40 @@ async def test_kept_links_stay_kept_when_the_new_rows_are_left_out(browser: http
     page = await send(browser, fields, check="yes")
     assert "Import finished 1 link was updated." in text_of(await send(browser, TableForm(page.text).fields, update=""))
     assert await codes_with_new_target(links) == {"ant"}
+
+
+@pytest.mark.parametrize(("column", "is_ignored"), [("note", True), ("title", False), ("utm_source", False)])
+async def test_the_preview_says_if_an_update_ignores_a_column(
+    browser: httpx.AsyncClient, column: str, is_ignored: bool
+) -> None:
+    page = await check(browser, f"url,code,{column}\n{NEW},ant,text")
+    assert ("can change only the target, title and tags" in text_of(page)) == is_ignored
+
+
+async def test_an_update_shows_the_new_title_and_tags(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, OLD, code="owl", title="Old", tags="old")
+    page = await check(browser, f"url,code,title,tags\n{NEW},owl,<b>New,new")
+    assert "Title Now: Old Will be: <b>New Tags Now: old Will be: new" in text_of(page)
+
+
+async def test_the_suggested_tag_is_shown_if_a_conflict_can_become_a_new_link(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, f"url,code,utm_campaign\n{NEW},ant,spring")
+    assert '<p class="actions"><label for="added-tags">' in page.text
+
+
+async def test_the_preview_says_if_some_conflicts_have_no_choices(browser: httpx.AsyncClient) -> None:
+    assert "Only the first" not in text_of(await check(browser, THREE_CONFLICTS))
+    with patch.object(preview, "MAX_UPDATES", 2):
+        assert "Only the first 2 conflicts have choices." in text_of(await check(browser, THREE_CONFLICTS))
+
+
+async def test_the_choices_are_kept_during_an_outage(browser: httpx.AsyncClient, links: Links) -> None:
+    page = await check(browser, THREE_CONFLICTS)
+    fields = choose(page, "create", choose(page, "update", row="2"), row="5")
+    with patch.object(type(links.service), "check_many", side_effect=Unavailable("The database is down.")):
+        page = await send(browser, fields, update="")
+    assert "Nothing you typed is lost." in text_of(page) and "Create 4 links" in text_of(page)
+    page = await send(browser, TableForm(page.text).fields)
+    page = await send(browser, TableForm(page.text).fields, update="")
+    await create(browser, TableForm(page.text).fields)
+    assert await codes_with_new_target(links) == {"ant", "bee-2", "dog", "eel", "fox"}

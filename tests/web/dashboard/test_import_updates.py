@@ -1,6 +1,7 @@
 """An import changes existing links only as its preview has shown."""
 
 import httpx
+import pytest
 
 from tests.web.conftest import Links
 from tests.web.dashboard.imports import TableForm, check, corrected, send, update
@@ -33,14 +34,20 @@ async def test_the_copy_of_a_changed_row_is_shown_before_it_is_saved(browser: ht
     assert "2 links were updated." in text_of(await update(browser, page))
 
 
-async def test_taken_codes_at_the_end_of_a_long_import_are_conflicts(browser: httpx.AsyncClient) -> None:
+@pytest.mark.parametrize("rows_before", [0, PART_ROWS], ids=["first part", "last part"])
+async def test_taken_codes_in_any_part_of_a_long_import_are_conflicts(
+    browser: httpx.AsyncClient, rows_before: int
+) -> None:
     for code in ("ant", "bee"):
         await shorten(browser, OLD, code=code)
-    rows = "".join(f"{NEW}/{number},\n" for number in range(PART_ROWS))
-    page = await check(browser, f"url,code\n{rows}{NEW},ant\n{NEW},bee")
-    page = await send(browser, TableForm(page.text).fields, valid="yes")
+    rows = [f"{NEW}/{number}," for number in range(PART_ROWS)]
+    rows[rows_before:rows_before] = [f"{NEW},ant", f"{NEW},bee"]
+    page = await check(browser, "\n".join(["url,code", *rows]))
+    assert ("2 conflicts." in text_of(page)) == (rows_before == 0)
     page = await send(browser, TableForm(page.text).fields)
-    assert "2 conflicts." in text_of(page) and "Keep the existing links" in text_of(page)
+    if rows_before:
+        page = await send(browser, TableForm(page.text).fields)
+        assert "2 conflicts." in text_of(page) and "Keep the existing links" in text_of(page)
     result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
     assert "1,000 links created 2 links already existed." in text_of(result)
 
@@ -92,6 +99,10 @@ async def test_settings_have_the_words_of_the_settings_page_and_keep_their_value
     page = await check(browser, f"url,forward_query,forward_path\n{NEW},if_none,YES")
     assert "selected>Pass on if the target has none<" in page.text and "selected>Also forward to subpages<" in page.text
     assert {("forward_query", "if_none"), ("forward_path", "YES")} <= set(TableForm(page.text).fields)
+
+
+async def test_a_new_link_is_not_offered_to_be_disabled(browser: httpx.AsyncClient) -> None:
+    assert '<input name="enabled"' in (await check(browser, f"url,enabled\n{NEW},true")).text
 
 
 async def test_a_second_row_for_a_link_is_not_hidden(browser: httpx.AsyncClient) -> None:

@@ -86,13 +86,21 @@ async def test_every_row_shows_its_error_and_nothing_is_created_until_all_are_co
     assert codes_in(await browser.get(created.headers["Location"])) == ["lynx", "dog", "wolf", "owl", "emu"]
 
 
-@pytest.mark.parametrize(("cat", "dog"), [("cat", "dog"), ("Cat", "DOG")])
-async def test_the_preview_says_which_link_has_a_code(browser: httpx.AsyncClient, cat: str, dog: str) -> None:
+@pytest.mark.parametrize(
+    ("cat", "dog", "expected"),
+    [
+        ("cat", "dog", "/cat already exists It leads to https://example.com/first"),
+        ("Cat", "DOG", "/cat already leads to https://example.com/first"),
+    ],
+)
+async def test_the_preview_says_which_link_has_a_code(
+    browser: httpx.AsyncClient, cat: str, dog: str, expected: str
+) -> None:
     await shorten(browser, "https://example.com/first", code="cat")
     await shorten(browser, "https://example.com/", code="dog")
     await browser.post("/ui/links/dog", data={"delete": "yes"})
     text = text_of(await check(browser, f"url,code\nexample.com/1,{cat}\nexample.com/2,{dog}"))
-    assert "/cat already" in text and "leads to https://example.com/first" in text
+    assert expected in text
     assert "/dog was deleted, but is still reserved" in text
 
 

@@ -141,9 +141,7 @@ def _describe_field(label: str, old: str, new: str) -> Message:
 
 
 def _preview_undo(label: str, old: str, new: str) -> Message:
-    earlier, current = (translate(value or Message("empty")) for value in (old, new))
-    values = _TWO_VALUES.format(translate(Message("Now:")), current, translate(Message("Will be:")), earlier)
-    return Message("changed %(field)s %(urls)s", field=label, urls=values)
+    return Message("changed %(field)s %(urls)s", field=label, urls=describe_text_change(new, old))
 
 
 def _compare_urls(label: str, before: str, after: str, *, for_undo: bool) -> Message:
@@ -153,6 +151,12 @@ def _compare_urls(label: str, before: str, after: str, *, for_undo: bool) -> Mes
         else _two_urls(Message("Before:"), before, Message("After:"), after)
     )
     return Message("changed %(field)s %(urls)s", field=label, urls=urls)
+
+
+def describe_text_change(current: str, new: str) -> Markup:
+    """Return a value and its planned replacement as HTML."""
+    current, new = (translate(value or Message("empty")) for value in (current, new))
+    return _TWO_VALUES.format(translate(Message("Now:")), current, translate(Message("Will be:")), new)
 
 
 def describe_url_change(current: str, new: str) -> Markup:

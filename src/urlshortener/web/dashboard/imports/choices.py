@@ -28,10 +28,17 @@ class Choices:
             words = texts.get(f"choice-{number}", b"").decode(errors="replace").split(" ", 2)
             if words[2:] == [code] and words[0] in chosen:
                 chosen[words[0]][number] = words[1]
-        return cls(chosen["keep"].keys(), chosen["update"], chosen["create"], "update_all" in texts)
+        update_all = "update_all" in texts
+        return cls(chosen["keep"].keys(), chosen["update"], {} if update_all else chosen["create"], update_all)
+
+    def form_fields(self, table: LinkTable) -> Mapping[int, str]:
+        """Return the values that `from_form` reads, by row position. New codes are in the table instead."""
+        chosen = dict.fromkeys(self.kept, "keep -") | {number: f"update {key}" for number, key in self.updated.items()}
+        rows = enumerate(zip(table.numbers, table.first_part().folded_codes if chosen else (), strict=False))
+        return {position: f"{chosen[number]} {code}" for position, (number, code) in rows if number in chosen}
 
     def __bool__(self) -> bool:
-        return bool(self.kept or self.updated or self.new_codes)
+        return bool(self.kept or self.updated or self.new_codes or self.update_all)
 
     def kept_positions(self, table: LinkTable) -> Set[int]:
         return {position for position, number in enumerate(table.numbers[:PART_ROWS]) if number in self.kept}

@@ -34,7 +34,6 @@ COLUMNS = {**LINK_COLUMNS, **{name: label for name, (label, _) in PARAMETERS.ite
 _VALUE_LABELS = {
     "forward_query": FORWARD_QUERY_LABELS,
     "forward_path": {"true": Message("Also forward to subpages"), "false": Message("Do not forward")},
-    "enabled": {"true": Message("Enabled"), "false": Message("Disabled")},
 }
 
 OTHER_URL_NAMES = ("ziel", "ziel-url", "zieladresse", "zielseite", "リンク先")

@@ -132,7 +132,7 @@ async def _submit_checked(
             return await _progress_page(table, state, error, only_valid=only_valid)
         if is_scripted(request):  # the browser shows the error, and keeps the page
             raise
-        return await show_preview(table, state, Findings(), problem=error.message)
+        return await show_preview(table, state, Findings(), choices, problem=error.message)
 
 
 async def _edit_as_text(importer: Importer, table: LinkTable) -> Response:

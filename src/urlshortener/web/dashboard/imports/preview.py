@@ -10,9 +10,9 @@ from starlette.responses import Response
 
 from urlshortener.links.target_url import has_space
 from urlshortener.links.url_parameters import removed_parts
-from urlshortener.web.dashboard.change_descriptions import describe_url_change
+from urlshortener.web.dashboard.change_descriptions import describe_text_change, describe_url_change
 from urlshortener.web.dashboard.imports.choices import NO_CHOICES, Choices
-from urlshortener.web.dashboard.imports.columns import COLUMNS, cell_options
+from urlshortener.web.dashboard.imports.columns import COLUMNS, LINK_COLUMNS, cell_options
 from urlshortener.web.dashboard.imports.importer import Findings
 from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.spellings import MAX_REPLACEMENTS, format_replacements
@@ -22,6 +22,7 @@ from urlshortener.web.dashboard.imports.updates import MAX_UPDATES, Update, Upda
 from urlshortener.web.dashboard.render import render
 
 _SHOWN_ROWS = 100
+_COLUMNS_IGNORED_BY_UPDATES = LINK_COLUMNS.keys() - {"url", "code", "title", "tags"}
 
 
 async def show_preview(
@@ -51,7 +52,8 @@ async def show_preview(
     retargeted = new_targets if expects_targets else set()
     offers_choices = bool(choices or new_targets) and not expects_targets
     conflict_rows = list(islice(findings.updates, MAX_UPDATES)) if offers_choices else []
-    not_new = {*findings.existing, *retargeted, *conflict_rows}
+    hidden_choices = choices.form_fields(table) if problem else {}  # conflicts cannot be found during an outage
+    not_new = {*findings.existing, *retargeted, *conflict_rows, *hidden_choices}
     errors = {each: text for each, text in findings.errors.messages.items() if each not in not_new}
     return await render(
         "import_table.html",
@@ -70,6 +72,8 @@ async def show_preview(
         errors=errors,
         conflict_rows=conflict_rows,
         choices=choices,
+        hidden_choices=hidden_choices,
+        ignored_by_updates=_COLUMNS_IGNORED_BY_UPDATES,
         keeps_all=findings.updates.keys() <= choices.kept_positions(table),
         folded_codes=table.first_part().folded_codes if conflict_rows else (),
         retargeted=retargeted,
@@ -92,6 +96,7 @@ async def show_preview(
         nothing_created=nothing_created,
         labels=COLUMNS,
         cell_options=cell_options,
+        describe_text_change=describe_text_change,
         shown=_SHOWN_ROWS,
         max_tags_length=MAX_ADDED_TAGS_LENGTH,
     )

@@ -40,12 +40,11 @@ document.addEventListener("input", ({ target }) => {
 });
 
 // The choices in a row no longer apply after its code is edited, and the row may become a new link.
+// import.css then changes the label of the button.
 document.addEventListener("input", ({ target }) => {
   const choices = target.matches(".cells [name=code]") && target.closest("tr").querySelector("fieldset");
   if (!choices) return;
   choices.disabled = target.value.trim().toLowerCase() !== target.defaultValue.trim().toLowerCase();
-  const button = document.querySelector("[data-create]");
-  button.textContent = button.dataset.create;
 });
 
 // The error of a cell no longer applies after it is edited.
