@@ -133,7 +133,8 @@ class LinkRepository(Protocol):
     ) -> ChangedLinks:
         """Change links in one transaction and notify every listener.
 
-        Return the changed links. Unknown codes are ignored. Only `change.restore` affects deleted links.
+        Return the changed links, and which of them already had these values. Unknown codes are ignored. Only
+        `change.restore` affects deleted links.
         """
         ...
 

@@ -79,7 +79,7 @@ class SqlLinkLists:
         return LinkPage(found, PageCursor(rows[limit - 1][len(LINK_COLUMNS)], unique), total, min_total)
 
     async def _is_faster_by_creator(self, conditions: FilterConditions) -> bool:
-        """Whether to read a key and its earlier keys separately. Otherwise, they share one lookup of the terms."""
+        """Whether to read a key and its earlier keys separately. Avoids repeating an index lookup for each key."""
         if not conditions.earlier_keys:
             return False
         return not conditions.terms or (await self._sample(conditions)).terms_to_check == conditions.terms

@@ -132,6 +132,7 @@ async def test_the_changes_to_a_link_continue_on_the_next_page(
     [
         ("/ui/activity?done=disable&code=cat", "Disabled /cat."),
         ("/ui/activity?name=admin&revoked", "has been removed"),
+        ("/ui?done=disable&count=7", "Disabled 7 links."),
         ("/ui/people?removed=anything", "has been removed"),
         ("/ui/keys?revoked=key+ci", "has been revoked"),
         ("/ui/activity/undo?name=key+ci&since=2026-01-01&undone=12", "Undid the changes"),
@@ -145,6 +146,11 @@ async def test_a_link_from_another_site_shows_no_confirmation(
     after_sign_in = await browser.post("/ui/sign-in", data={"key": API_KEY, "next": url}, follow_redirects=True)
     assert after_sign_in.url.path == url.partition("?")[0]
     assert message not in text_of(after_sign_in)
+
+
+async def test_signing_in_keeps_a_request_to_review_an_undo(visitor: httpx.AsyncClient) -> None:
+    url = "/ui/links/cat?tab=settings&restore=2&undo=1"
+    assert (await visitor.post("/ui/sign-in", data={"key": API_KEY, "next": url})).headers["Location"] == url
 
 
 async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncClient, people: People) -> None:

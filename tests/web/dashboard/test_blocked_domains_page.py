@@ -74,8 +74,8 @@ async def test_the_list_leads_to_blocking_a_domain_and_then_to_disabling_its_lin
 
     unblocked = await submit(browser, unblock="evil.example")
     assert follow(unblocked, "Show the disabled links") == "/ui?domain=evil.example&state=disabled"
-    assert follow(unblocked, "Undo the disabling in “Activity”") == "/ui/activity"
-    assert re.search("Undo the disabling .* Show the disabled links .* for other reasons", text_of(unblocked))
+    assert follow(unblocked, "Re-enable the links in “Activity”") == "/ui/activity"
+    assert re.search("Re-enable the links .* Show the disabled links .* for other reasons", text_of(unblocked))
 
 
 async def test_many_links_are_disabled_in_steps_which_can_be_undone_after_unblocking(

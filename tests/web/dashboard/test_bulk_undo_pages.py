@@ -154,7 +154,7 @@ async def test_the_preview_suggests_skipping_a_new_link_only_if_the_admin_has_ch
         (ADMIN, Change(expired_url=None), True),
     ):
         await links.service.update(principal, "cat", edit, NO_HOSTS)
-        assert ("skip it if it should keep working" in text_of(await preview(browser, since))) is is_suggested, change
+        assert ("skip it if it should keep working" in text_of(await preview(browser, since))) is is_suggested, edit
 
 
 async def test_a_link_that_an_undo_has_disabled_warns_about_its_target(
@@ -259,11 +259,11 @@ async def test_the_preview_says_what_will_happen_to_each_link(
 
 
 def offered(result: httpx.Response) -> list[str]:
-    """Return the codes of the links that the result offers to enable."""
-    return re.findall('name="code" value="([^"]+)" checked', result.text)
+    """Return the codes of the links that the result lists as still disabled."""
+    return re.findall(r'href="/ui/links/(\w+)\?tab=settings">Check and enable', result.text)
 
 
-async def test_a_repaired_link_that_stays_disabled_can_be_enabled_in_the_result(
+async def test_the_result_leads_to_the_settings_of_a_repaired_link_that_stays_disabled(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
     since = await create(links, clock, "pricing", "active")
@@ -273,10 +273,7 @@ async def test_a_repaired_link_that_stays_disabled_can_be_enabled_in_the_result(
     page = await preview(browser, since)
     assert f"Will be: {GOOD} This link stays disabled." in text_of(page) and page.text.count("stays disabled") == 1
     result = await confirm(browser, page)
-    assert offered(result) == ["pricing"] and "Other links may" not in result.text
-    assert 'action="/ui/change"' in result.text and 'name="action" value="enable"' in result.text
-    await change(browser, action="enable", code=offered(result))
-    assert await found(browser, state="disabled") == []
+    assert offered(result) == ["pricing"] and "More links may" not in result.text
 
 
 async def test_enabling_is_not_offered_for_links_that_an_undo_has_disabled(
@@ -295,14 +292,16 @@ async def test_enabling_is_not_offered_for_links_that_an_undo_has_disabled(
         assert "retired disabled" in text_of(result) and "Still disabled" not in result.text
 
 
-async def test_enabling_is_not_offered_for_a_link_to_a_blocked_domain(
+async def test_a_deleted_link_that_the_undo_enables_is_not_said_to_stay_disabled(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
     since = await create(links, clock, "cat")
-    await links.service.update(INTRUDER, "cat", Change(title="Spam"), NO_HOSTS)
-    await submit(browser, domain="example.com", disable="yes", **{"total:example.com": "1"})
-    result = await confirm(browser, await preview(browser, since))
-    assert "/cat example.com is blocked." in text_of(result) and 'value="enable"' not in result.text
+    await links.service.update(INTRUDER, "cat", Change(enabled=False), NO_HOSTS)
+    await links.service.delete(INTRUDER, "cat")
+    page = await preview(browser, since)
+    assert "stays disabled" not in page.text
+    await confirm(browser, page)
+    assert await found(browser, state="active") == ["cat"]
 
 
 @pytest.mark.parametrize("count", [1, 11])
@@ -316,7 +315,7 @@ async def test_a_long_result_prefers_the_links_that_stay_disabled(
     await change(browser, action="disable", code=codes[:count])
     result = await confirm(browser, await preview(browser, since))
     assert len(offered(result)) == min(count, 10)
-    assert ("Other links may also still be disabled." in result.text) == (count > 10)
+    assert ("More links may still be disabled." in result.text) == (count > 10)
 
 
 async def test_the_preview_says_why_it_does_not_list_disabled_new_links(
@@ -326,4 +325,4 @@ async def test_the_preview_says_why_it_does_not_list_disabled_new_links(
     await create(links, clock, "prize", by=INTRUDER)
     await change(browser, action="disable", code="prize")
     text = text_of(await preview(browser, since))
-    assert "prize" not in text and "already disabled are not listed" in text
+    assert "prize" not in text and "leaves out new links that are already disabled" in text

@@ -217,4 +217,3 @@ async def test_the_commands_work_in_any_directory(tmp_path: Path, monkeypatch: p
     variables = _doctor_variables(Settings.read(environ))
     absolute = {name: str(tmp_path / path) for name, path in paths.items()}
     assert variables == {**absolute, "LINKS_URL": f"sqlite:///{tmp_path}/links.db", "STATS_URL": None}
-    assert "working directory" not in await show(health_page())

@@ -114,7 +114,7 @@ async def test_the_suggested_tag_is_shown_if_a_conflict_can_become_a_new_link(br
 async def test_the_preview_says_if_some_conflicts_have_no_choices(browser: httpx.AsyncClient) -> None:
     assert "Only the first" not in text_of(await check(browser, THREE_CONFLICTS))
     with patch.object(preview, "MAX_UPDATES", 2):
-        assert "Only the first 2 conflicts have choices." in text_of(await check(browser, THREE_CONFLICTS))
+        assert "You can resolve only the first 2 conflicts here." in text_of(await check(browser, THREE_CONFLICTS))
 
 
 async def test_the_choices_are_kept_during_an_outage(browser: httpx.AsyncClient, links: Links) -> None:
@@ -123,6 +123,7 @@ async def test_the_choices_are_kept_during_an_outage(browser: httpx.AsyncClient,
     with patch.object(type(links.service), "check_many", side_effect=Unavailable("The database is down.")):
         page = await send(browser, fields, update="")
     assert "Nothing you typed is lost." in text_of(page) and "Create 4 links" in text_of(page)
+    assert "Check the import" in text_of(page)
     page = await send(browser, TableForm(page.text).fields)
     page = await send(browser, TableForm(page.text).fields, update="")
     await create(browser, TableForm(page.text).fields)

@@ -242,7 +242,7 @@ def _period(calendar: Calendar, start: date | None, end: date | None, tag: str |
         return calendar.period(start, end)
     first = max(calendar.first_single_day, calendar.first_day)
     if (start and start < first) or (end and end <= first and not start):
-        advice = f"{_USE_ALL_TIME} For an earlier period: {_USE_CODES}"
+        advice = f"{_USE_ALL_TIME} An earlier period needs two requests. {_USE_CODES}"
         raise InvalidParameter(f"If tag is set, the period must not begin before {first}. {advice}", "start")
     period = calendar.period(start, end)
     return Period(max(period.start, first), period.end)

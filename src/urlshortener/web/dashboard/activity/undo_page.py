@@ -134,7 +134,6 @@ class UndoPage:
             done = _Progress.read(request.query_params.multi_items())
             links = await self._links.get_many(principal, done.review)
             undone_links = await self._links.get_many(principal, done.examples)
-            still_disabled = await self._find_still_disabled(principal, undone_links.values())
             return await render(
                 "undo_result.html",
                 name=scope.author,
@@ -142,8 +141,7 @@ class UndoPage:
                 done=done,
                 links=links.values(),
                 undone_links=undone_links.values(),
-                still_disabled=still_disabled,
-                blocked_domains={link.code: self._links.blocked_domains_of(link) for link in still_disabled},
+                still_disabled=await self._find_still_disabled(principal, undone_links.values()),
                 disabled_links=(await self._links.get_many(principal, done.disabled_examples)).values(),
                 skipped_links=skipped_links.values(),
                 preview_url=_url(scope),
@@ -243,11 +241,12 @@ def _outcome(plan: UndoPlan) -> _Outcome:
 
 
 def _stays_disabled(plan: UndoPlan) -> bool:
-    return not plan.link.enabled and _outcome(plan) in (_Outcome.REVERTED, _Outcome.RESTORED)
+    is_or_will_be_enabled = plan.link.enabled or plan.values.get("enabled")
+    return not is_or_will_be_enabled and _outcome(plan) in (_Outcome.REVERTED, _Outcome.RESTORED)
 
 
 def _may_be_disabled_by_undo(history: LinkHistory) -> bool:
-    """For a disabled link. Also true if this page of its history does not say who disabled it."""
+    """Whether an undo has disabled this link, or this page of its history does not say who did."""
     name = next((change.changed_by for change in history.changes if "enabled" in change.fields), None)
     return history.next is not None if name is None else name.startswith(UNDO_NAME_PREFIX)
 

@@ -65,6 +65,7 @@ from urlshortener.web.dashboard.links.qr_codes import (
 from urlshortener.web.dashboard.render import (
     is_partial,
     is_scripted,
+    may_be_forged,
     reader_zone,
     redirect,
     render,
@@ -350,7 +351,7 @@ class ListPages:
     ) -> str:
         """Return the message that confirms the preceding change, or an empty string."""
         query = request.query_params
-        action = "delete" if deleted else query.get("done", "")
+        action = "delete" if deleted else "" if may_be_forged(request) else query.get("done", "")
         undoable = deleted or list(undo.versions)
         count = str(len(undoable)) if undoable else query.get("count", "")
         codes = undoable or query.getlist("changed")
