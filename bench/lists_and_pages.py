@@ -348,6 +348,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "clicks of a tag": f"/ui/tags/{_TAG}",
         "a tag with 4,800 links, all time": f"/ui/tags/{_LARGE_TAG}?period=all",
         "a tag with 10 links, all time": f"/ui/tags/{_SMALL_TAG}?period=all",
+        "a tag with 10 links, and the trends of their sources": f"/ui/tags/{_SMALL_TAG}",
         "clicks of all links": "/ui/clicks",
         "10 links compared with the previous period": "/ui/clicks/compare?" + "&".join(compared[:10]),
         "25 links compared": comparison,
@@ -445,6 +446,8 @@ def _tags_and_totals(count: int) -> list[str]:
         f"""UPDATE links SET tags = replace(tags, ']', ',"{_LARGE_TAG}"]') WHERE code < '0{len(_TAGS):02x}'""",
         f"""UPDATE links SET tags = replace(tags, ']', ',"{_SMALL_TAG}"]') WHERE code IN """
         "(SELECT code FROM links WHERE code < '01' ORDER BY code LIMIT 10)",
+        "UPDATE links SET target = target || '&utm_source=' || substr(code, 8, 1) "
+        f"""WHERE code < '01' AND tags LIKE '%"{_SMALL_TAG}"%'""",
         """UPDATE links SET tags = '["shop"]' WHERE code >= '3' AND code < '5'""",
         """UPDATE links SET tags = '["unused"]' WHERE code >= '8' AND code < 'c'""",
         """UPDATE links SET tags = '["imported"]' WHERE id IN """

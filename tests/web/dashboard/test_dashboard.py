@@ -299,7 +299,7 @@ async def test_a_deleted_link_can_be_restored_from_the_list(browser: httpx.Async
 
 async def test_the_tags_of_the_listed_links_are_suggested(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", tags="winter, 正月、チラシ")
-    [suggestions] = re.findall(r'<datalist id="listed-tags">(.*?)</datalist>', (await browser.get("/ui")).text)
+    [suggestions] = re.findall(r'<datalist id="listed-tags"[^>]*>(.*?)</datalist>', (await browser.get("/ui")).text)
     assert suggestions.split("<option>")[1:] == ["winter", "チラシ", "正月"]
 
 
