@@ -278,6 +278,20 @@ async def test_a_rare_tag_or_text_is_looked_up_once_for_a_key_and_its_earlier_ke
         assert database.count_statements() < 10
 
 
+async def test_earlier_keys_without_newer_links_need_one_statement_each(database: RecordingDatabase) -> None:
+    keys, replaced = ApiKeys(database, lambda: NOW), None
+    for digit in range(10):
+        replaced = (await keys.create(ADMIN, str(digit), Role.EDITOR, replaces=replaced))[0].id
+    creator = sa.literal("key ") + sa.func.substr(links.c.code, 6, 1)  # the second digit
+    change = sa.update(links).where(links.c.id.between(UUID(int=2_000), UUID(int=2_999))).values(created_by=creator)
+    await database.long_transaction(lambda connection: connection.execute(change))
+    selection = replace(_FIRST_SPACE, created_by="key 9", with_earlier_keys=True, text="example")
+    database.count_statements()
+    page = await SqlLinkRepository(database).page(9, None, selection)
+    assert [link.code for link in page.links] == [f"code{2999 - step}" for step in range(9)]
+    assert database.count_statements() < 2 * 10
+
+
 async def test_old_links_of_several_keys_are_searched_without_checking_newer_links(database: RecordingDatabase) -> None:
     keys = ApiKeys(database, lambda: NOW)
     old, _ = await keys.create(ADMIN, "old", Role.EDITOR)

@@ -88,7 +88,10 @@ class SqlLinkLists:
         """Merge the newest links of several creators. The index of creators has this order only for one at a time."""
         rows: Rows = []
         for part in query.filter.by_creator():
-            conditions = part.created_since(rows[-1].created_at) if len(rows) == query.limit else part
+            is_full = len(rows) == query.limit
+            conditions = part.created_since(rows[-1].created_at) if is_full else part
+            if is_full and conditions.terms and not await self._count(_select_matches(conditions.rest()), 1):
+                continue  # this key has no newer links, and a search would need several statements
             found = await self._list(replace(query, filter=conditions))
             rows = nlargest(query.limit, [*rows, *found.rows], key=attrgetter("created_at", "id"))
         return _Found(rows)
