@@ -79,7 +79,7 @@ class SqlLinkLists:
         return LinkPage(found, PageCursor(rows[limit - 1][len(LINK_COLUMNS)], unique), total, min_total)
 
     async def _is_faster_by_creator(self, conditions: FilterConditions) -> bool:
-        """Whether to read a key and its earlier keys separately. Avoids repeating an index lookup for each key."""
+        """Whether to read a key and its earlier keys separately. False if each would repeat an index lookup."""
         if not conditions.earlier_keys:
             return False
         return not conditions.terms or (await self._sample(conditions)).terms_to_check == conditions.terms
@@ -91,7 +91,7 @@ class SqlLinkLists:
             is_full = len(rows) == query.limit
             conditions = part.created_since(rows[-1].created_at) if is_full else part
             if is_full and conditions.terms and not await self._count(_select_matches(conditions.rest()), 1):
-                continue  # this key has no newer links, and a search would need several statements
+                continue  # no link of this key is new enough, and a search would need several statements
             found = await self._list(replace(query, filter=conditions))
             rows = nlargest(query.limit, [*rows, *found.rows], key=attrgetter("created_at", "id"))
         return _Found(rows)

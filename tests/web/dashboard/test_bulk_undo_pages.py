@@ -258,12 +258,12 @@ async def test_the_preview_says_what_will_happen_to_each_link(
     assert all(change.fields.get("enabled") != (False, True) for change in changes), "it was enabled for a moment"
 
 
-def offered(result: httpx.Response) -> list[str]:
+def still_disabled(result: httpx.Response) -> list[str]:
     """Return the codes of the links that the result lists as still disabled."""
-    return re.findall(r'href="/ui/links/(\w+)\?tab=settings">Check and enable', result.text)
+    return re.findall(r'href="/ui/links/(\w+)\?tab=history">Check and enable', result.text)
 
 
-async def test_the_result_leads_to_the_settings_of_a_repaired_link_that_stays_disabled(
+async def test_the_result_leads_to_the_history_of_a_repaired_link_that_stays_disabled(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
     since = await create(links, clock, "pricing", "active")
@@ -273,7 +273,8 @@ async def test_the_result_leads_to_the_settings_of_a_repaired_link_that_stays_di
     page = await preview(browser, since)
     assert f"Will be: {GOOD} This link stays disabled." in text_of(page) and page.text.count("stays disabled") == 1
     result = await confirm(browser, page)
-    assert offered(result) == ["pricing"] and "More links may" not in result.text
+    assert still_disabled(result) == ["pricing"] and "More links may" not in result.text
+    assert 'name="action" value="enable"' in (await browser.get(follow(result, "Check and enable /pricing"))).text
 
 
 async def test_enabling_is_not_offered_for_links_that_an_undo_has_disabled(
@@ -314,7 +315,7 @@ async def test_a_long_result_prefers_the_links_that_stay_disabled(
         await links.service.update(INTRUDER, code, Change(EVIL), NO_HOSTS)
     await change(browser, action="disable", code=codes[:count])
     result = await confirm(browser, await preview(browser, since))
-    assert len(offered(result)) == min(count, 10)
+    assert len(still_disabled(result)) == min(count, 10)
     assert ("More links may still be disabled." in result.text) == (count > 10)
 
 

@@ -112,7 +112,7 @@ async def test_the_suggested_tag_is_shown_if_a_conflict_can_become_a_new_link(br
 
 
 async def test_the_preview_says_if_some_conflicts_have_no_choices(browser: httpx.AsyncClient) -> None:
-    assert "Only the first" not in text_of(await check(browser, THREE_CONFLICTS))
+    assert "only the first" not in text_of(await check(browser, THREE_CONFLICTS))
     with patch.object(preview, "MAX_UPDATES", 2):
         assert "You can resolve only the first 2 conflicts here." in text_of(await check(browser, THREE_CONFLICTS))
 

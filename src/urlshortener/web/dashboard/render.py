@@ -14,6 +14,7 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from rjsmin import jsmin  # type: ignore[import-untyped]
+from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Route
@@ -242,6 +243,11 @@ def is_partial(request: Request) -> bool:
 def may_be_forged(request: Request) -> bool:
     """Whether the browser says that the URL does not come from these pages. It then must not confirm an action."""
     return request.headers.get("sec-fetch-site", "same-origin") != "same-origin"
+
+
+def result_query(request: Request) -> QueryParams:
+    """Return the query from which to read the result of the preceding action. It is empty if it may be forged."""
+    return QueryParams() if may_be_forged(request) else request.query_params
 
 
 def page_start(request: Request, parameter: str) -> int:

@@ -34,7 +34,7 @@ _OWN_PAGE = re.compile(
     r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|blocked-domains|branding|health|qr-codes)|\?)"
     r"[!-\[\]-~]{0,2000}"
 )
-_RESULT_PARAMETERS = {"done", "undone", "removed", "revoked", "saved"}
+_RESULT_PARAMETERS = {"created", "deleted", "done", "undone", "removed", "revoked", "saved"}
 _NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the admin API key.")
 
 Handler = Callable[[Request, Principal], Awaitable[Response]]

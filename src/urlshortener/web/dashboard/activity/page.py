@@ -9,7 +9,6 @@ from heapq import nlargest
 from typing import Any
 from urllib.parse import urlencode
 
-from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
@@ -32,7 +31,7 @@ from urlshortener.web.dashboard.change_descriptions import describe, describe_ac
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.links.change_messages import message_of, with_restore_note
 from urlshortener.web.dashboard.links.list_view import code_or_text
-from urlshortener.web.dashboard.render import may_be_forged, page_start, reader_zone, redirect, render
+from urlshortener.web.dashboard.render import may_be_forged, page_start, reader_zone, redirect, render, result_query
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_NAME_LENGTH = 320
@@ -94,7 +93,7 @@ class ActivityPage:
         name = view.name
         if name and (code := await self._find_typed_code(request, principal, name, is_known_name=bool(page.rows))):
             return redirect(_View(code=code).url())
-        result = QueryParams() if may_be_forged(request) else request.query_params
+        result = result_query(request)
         examples = [(row, entry) for row in page.link_rows for entry in row.examples]
         links = await self._links.get_many(principal, {entry.code for _, entry in examples})
         history_codes = {entry.code for row, entry in examples if not row.action or _needs_history(entry, links)}

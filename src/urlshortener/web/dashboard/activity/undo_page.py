@@ -7,7 +7,6 @@ from datetime import UTC, datetime, timedelta
 from enum import Enum
 from urllib.parse import quote, urlencode, urlsplit
 
-from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -27,7 +26,15 @@ from urlshortener.web.dashboard.activity.cursor import YEARS, format_change_curs
 from urlshortener.web.dashboard.activity.page import read_name
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields, read_form
-from urlshortener.web.dashboard.render import may_be_forged, reader_zone, redirect, render, show_progress, undo_url
+from urlshortener.web.dashboard.render import (
+    may_be_forged,
+    reader_zone,
+    redirect,
+    render,
+    result_query,
+    show_progress,
+    undo_url,
+)
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import translate
 
@@ -154,7 +161,7 @@ class UndoPage:
         shown = step.plans[: min(_count_that_fit(step, scope), _MAX_SHOWN_PLANS)]
         older = step.cursors[shown[-1].link.code] if len(shown) < len(step.plans) else step.next
         last_kept = await self._entries_before(scope.since, scope, 1)
-        result = QueryParams() if may_be_forged(request) else request.query_params
+        result = result_query(request)
         return await render(
             "undo.html",
             name=scope.author,

@@ -47,7 +47,15 @@ from urlshortener.web.dashboard.clicks.view import (
 from urlshortener.web.dashboard.link_counts import find_links
 from urlshortener.web.dashboard.links.change_messages import tag_message
 from urlshortener.web.dashboard.links.list_view import ListView
-from urlshortener.web.dashboard.render import is_partial, is_scripted, reader_zone, redirect, render, tag_url
+from urlshortener.web.dashboard.render import (
+    is_partial,
+    is_scripted,
+    reader_zone,
+    redirect,
+    render,
+    result_query,
+    tag_url,
+)
 from urlshortener.web.dashboard.utm_parameters import find_campaign_link
 
 _DEFAULT_PERIOD = "30d"
@@ -103,7 +111,7 @@ class GroupPages:
             shown.sort(key=lambda tag: -1 if tag.clicks is None else tag.clicks, reverse=True)
         return await render(
             "tags.html",
-            message=tag_message(request.query_params),
+            message=tag_message(result_query(request)),
             tags=shown,
             first=first,
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
@@ -217,7 +225,7 @@ class GroupPages:
             return refresh(request, part)
         return await render(
             "group.html",
-            message=tag_message(request.query_params),
+            message=tag_message(result_query(request)),
             clicks=part,
             view=view,
             view_in_service_zone=self._clicks.in_service_zone(view),

@@ -65,10 +65,10 @@ from urlshortener.web.dashboard.links.qr_codes import (
 from urlshortener.web.dashboard.render import (
     is_partial,
     is_scripted,
-    may_be_forged,
     reader_zone,
     redirect,
     render,
+    result_query,
 )
 from urlshortener.web.dashboard.utm_parameters import (
     CHANNEL,
@@ -304,7 +304,7 @@ class ListPages:
             changed=[link.code for link in page.links if link.code in changed],
             created=await self._find_link(principal, request.query_params.get("created")),
             has_space="space" in request.query_params,
-            replaced=await self._find_link(principal, form.get("replaces") or request.query_params.get("replaces")),
+            replaced=await self._find_link(principal, form.get("replaces") or result_query(request).get("replaces")),
             restored=await self._find_link(principal, _restored_code(request)),
             message=with_block_note(message, request.query_params, blocked_domain),
             deleted=deleted,
@@ -350,8 +350,8 @@ class ListPages:
         self, request: Request, principal: Principal, deleted: Sequence[str], undo: Undo, page: LinkPage
     ) -> str:
         """Return the message that confirms the preceding change, or an empty string."""
-        query = request.query_params
-        action = "delete" if deleted else "" if may_be_forged(request) else query.get("done", "")
+        query = result_query(request)
+        action = "delete" if deleted else query.get("done", "")
         undoable = deleted or list(undo.versions)
         count = str(len(undoable)) if undoable else query.get("count", "")
         codes = undoable or query.getlist("changed")
@@ -388,7 +388,7 @@ class ListPages:
 
     async def _find_just_deleted(self, request: Request, principal: Principal) -> Sequence[str]:
         """The codes of the links that were just deleted, unless they have been restored."""
-        codes = request.query_params.getlist("deleted")
+        codes = result_query(request).getlist("deleted")
         try:
             if codes:
                 await self._links.get(principal, codes[0])
