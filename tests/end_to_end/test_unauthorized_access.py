@@ -7,6 +7,7 @@ from contextlib import closing, contextmanager
 from urllib.parse import urlsplit
 
 import httpx
+import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from tests.conftest import installed
@@ -148,6 +149,28 @@ def test_a_site_whose_name_is_rebound_to_this_machine_can_neither_read_nor_chang
         victim.reload()
         expect(victim.get_by_text(target)).to_be_visible()
         expect(victim.get_by_text("evil.example")).to_have_count(0)
+
+
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_without_tls_only_real_actions_are_confirmed(chromium: Browser, system: System, has_scripts: bool) -> None:
+    port = urlsplit(pages_of(system)).port
+    with chromium.new_context(user_agent=USER_AGENT, java_script_enabled=has_scripts) as context:
+        page = context.new_page()
+        page.goto(f"http://short.example:{port}/ui")
+        page.locator("[name=key]").fill(API_KEY)
+        page.keyboard.press("Enter")
+        code = shorten(page)
+        result_url = page.url
+        assert f"created={code}" in result_url
+
+        page.route(
+            "http://evil.example/",
+            lambda route: route.fulfill(content_type="text/html", body=f'<a href="{result_url}">Open</a>'),
+        )
+        page.goto("http://evil.example/")
+        page.get_by_role("link", name="Open").click()
+        expect(page).to_have_url(f"http://short.example:{port}/ui")
+        expect(page.get_by_label("New link")).to_have_count(0)
 
 
 @contextmanager

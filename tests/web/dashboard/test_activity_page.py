@@ -127,42 +127,6 @@ async def test_the_changes_to_a_link_continue_on_the_next_page(
     assert follow(page, "Latest changes") == "/ui/activity?link=cat"
 
 
-@pytest.mark.parametrize(
-    ("url", "message"),
-    [
-        ("/ui/activity?done=disable&code=cat", "Disabled /cat."),
-        ("/ui/activity?name=admin&revoked", "has been removed"),
-        ("/ui?done=disable&count=7", "Disabled 7 links."),
-        ("/ui?deleted=one&deleted=two", "Deleted 2 links."),
-        ("/ui/tags?done=delete_tag&count=7", "Deleted the tag from 7 links."),
-        ("/ui/people?removed=anything", "has been removed"),
-        ("/ui/keys?revoked=key+ci", "has been revoked"),
-        ("/ui/activity/undo?name=key+ci&since=2026-01-01&undone=12", "Undid the changes"),
-    ],
-)
-async def test_a_link_from_another_site_shows_no_confirmation(
-    browser: httpx.AsyncClient, url: str, message: str
-) -> None:
-    for site, is_shown in (("same-origin", True), ("cross-site", False), ("none", False)):
-        assert (message in text_of(await browser.get(url, headers={"Sec-Fetch-Site": site}))) is is_shown
-    after_sign_in = await browser.post("/ui/sign-in", data={"key": API_KEY, "next": url}, follow_redirects=True)
-    assert after_sign_in.url.path == url.partition("?")[0]
-    assert message not in text_of(after_sign_in)
-
-
-async def test_a_link_from_another_site_does_not_offer_to_delete_a_replaced_link(browser: httpx.AsyncClient) -> None:
-    for code in ("old", "new"):
-        await shorten(browser, "https://example.com/", code=code)
-    for site, is_offered in (("same-origin", True), ("cross-site", False)):
-        page = await browser.get("/ui?created=new&replaces=old", headers={"Sec-Fetch-Site": site})
-        assert ("Delete /old" in page.text) is is_offered
-
-
-async def test_signing_in_keeps_a_request_to_review_an_undo(visitor: httpx.AsyncClient) -> None:
-    url = "/ui/links/cat?tab=settings&restore=2&undo=1"
-    assert (await visitor.post("/ui/sign-in", data={"key": API_KEY, "next": url})).headers["Location"] == url
-
-
 async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncClient, people: People) -> None:
     await people.invite(ADMIN, ANA, Role.EDITOR)
     await browser.post("/ui/keys", data={"name": "News", "role": "editor"})

@@ -171,7 +171,7 @@ async def test_a_link_that_somebody_else_has_disabled_again_stays_disabled(
 
 @pytest.mark.parametrize("site", ["same-origin", "same-site", "cross-site", "none"])
 async def test_undo_is_not_offered_if_another_site_has_opened_the_page(browser: httpx.AsyncClient, site: str) -> None:
-    page = await browser.get((await set_target(browser)).url, headers={"Sec-Fetch-Site": site})
+    page = await browser.get((await set_target(browser)).url, headers={"Sec-Fetch-Site": site}, follow_redirects=True)
     assert ('id="undo"' in page.text) == (site == "same-origin")
 
 

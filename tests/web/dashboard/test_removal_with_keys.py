@@ -121,4 +121,5 @@ async def test_the_undo_preview_confirms_a_removal_unless_its_url_is_forged(
     result = await confirm(browser, question, offered(question)["script"])
     message = f"{ANA} has been removed. 1 API key has been revoked. Their changes have not been undone yet."
     assert message in text_of(result)
-    assert "has been removed" not in text_of(await browser.get(result.url, headers={"Sec-Fetch-Site": "cross-site"}))
+    forged = await browser.get(result.url, headers={"Sec-Fetch-Site": "cross-site"}, follow_redirects=True)
+    assert "has been removed" not in text_of(forged)

@@ -42,6 +42,12 @@ async def test_the_tag_of_a_similar_link_still_follows_its_campaign(browser: htt
     assert 'name="campaign_tag" type="checkbox" checked' in page and 'value="spring"' not in page
 
 
+@pytest.mark.parametrize("old_name", ["winter", "a,b", "x" * 500])
+async def test_a_forged_url_cannot_claim_that_a_tag_was_renamed(browser: httpx.AsyncClient, old_name: str) -> None:
+    page = await browser.get("/ui/tags/spring", params={"old_name": old_name})
+    assert page.status_code == 200 and "has been renamed" not in text_of(page)
+
+
 async def test_a_bookmark_leads_to_the_new_name_with_the_same_view(browser: httpx.AsyncClient) -> None:
     page = await browser.get("/ui/tags/sale?period=7d&country=DE", follow_redirects=True)
     assert (page.url.path, page.url.params["period"], page.url.params["country"]) == ("/ui/tags/spring", "7d", "DE")

@@ -14,7 +14,6 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from rjsmin import jsmin  # type: ignore[import-untyped]
-from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Route
@@ -226,8 +225,11 @@ async def render_text(template: str, **values: Any) -> str:
 
 
 def redirect(url: str) -> Response:
-    """Redirect the browser to another page with GET, also after a form. The current URL is not sent as the referrer."""
-    return RedirectResponse(url, 303, {"Cache-Control": "no-store", "Referrer-Policy": "no-referrer"})
+    """Redirect the browser to another page with GET, also after a form.
+
+    The referrer is reduced to its origin, which `is_same_origin` needs. Its path may contain a token.
+    """
+    return RedirectResponse(url, 303, {"Cache-Control": "no-store", "Referrer-Policy": "strict-origin"})
 
 
 def is_scripted(request: Request) -> bool:
@@ -238,16 +240,6 @@ def is_scripted(request: Request) -> bool:
 def is_partial(request: Request) -> bool:
     """Whether the response updates only a part of the page in the browser."""
     return "hx-request" in request.headers and "hx-boosted" not in request.headers
-
-
-def may_be_forged(request: Request) -> bool:
-    """Whether the browser says that the URL does not come from these pages. It then must not confirm an action."""
-    return request.headers.get("sec-fetch-site", "same-origin") != "same-origin"
-
-
-def result_query(request: Request) -> QueryParams:
-    """Return the query from which to read the result of the preceding action. It is empty if it may be forged."""
-    return QueryParams() if may_be_forged(request) else request.query_params
 
 
 def page_start(request: Request, parameter: str) -> int:

@@ -21,7 +21,6 @@ from urlshortener.web.dashboard.labels import KEY_ROLE_DESCRIPTIONS
 from urlshortener.web.dashboard.link_form import error_messages, read_end
 from urlshortener.web.dashboard.render import (
     ask_to_confirm,
-    may_be_forged,
     reader_zone,
     redirect,
     render,
@@ -125,7 +124,7 @@ class KeyPages:
     ) -> Response:
         origin, today = self._public_url.of(request.scope), self._now().astimezone(reader_zone(request)).date()
         key, role = secret or "KEY", Role(created.role) if created else Role.EDITOR
-        revoked = "" if may_be_forged(request) else request.query_params.get("revoked", "")
+        revoked = request.query_params.get("revoked", "")
         keys = await self._keys.list(principal)
         revoked_keys = await self._keys.list_revoked(principal)
         if replaced and not form:
@@ -136,7 +135,7 @@ class KeyPages:
             errors=error_messages(error, ("name", "role", "end")),
             created=created,
             secret=secret,
-            saved="" if may_be_forged(request) else request.query_params.get("saved", ""),
+            saved=request.query_params.get("saved", ""),
             cancelled="cancelled" in request.query_params,
             affects_retries="retries" in request.query_params,
             revoked=revoked,

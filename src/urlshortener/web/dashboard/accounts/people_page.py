@@ -21,7 +21,6 @@ from urlshortener.web.dashboard.labels import PERSON_ROLE_DESCRIPTIONS, ROLE_NAM
 from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.render import (
     ask_to_confirm,
-    may_be_forged,
     reader_zone,
     redirect,
     render,
@@ -61,9 +60,10 @@ class PeoplePages:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show all people, and a form to invite one. The query parameter `role` preselects a role."""
         query = request.query_params
-        removed = "" if may_be_forged(request) else query.get("removed", "")
         form = {"role": query["role"]} if query.get("role") in PERSON_ROLE_DESCRIPTIONS else {}
-        return await self._page(request, principal, form, saved=query.get("saved", ""), removed=removed)
+        return await self._page(
+            request, principal, form, saved=query.get("saved", ""), removed=query.get("removed", "")
+        )
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Invite or remove a person, or change their role. With the field `own`, open the invitation at once."""

@@ -21,6 +21,7 @@ from urlshortener.web.dashboard.accounts.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_form import error_messages
 from urlshortener.web.dashboard.render import ASSUMED_ORIGIN, PRINCIPAL, is_partial, is_scripted, redirect, render
+from urlshortener.web.dashboard.same_origin import is_same_origin, without_results
 from urlshortener.web.limits import RequestLimits
 from urlshortener.web.problems import SpeculativeRequest
 from urlshortener.web.public_url import PublicUrl
@@ -34,7 +35,6 @@ _OWN_PAGE = re.compile(
     r"/ui(/links/|/(tags|clicks|import|keys|people|activity|account|live|blocked-domains|branding|health|qr-codes)|\?)"
     r"[!-\[\]-~]{0,2000}"
 )
-_RESULT_PARAMETERS = {"created", "deleted", "done", "undone", "removed", "revoked", "saved"}
 _NOT_FOR_BOTS = Message("Automated browsers cannot use sign-in links. Use another browser, or the admin API key.")
 
 Handler = Callable[[Request, Principal], Awaitable[Response]]
@@ -84,6 +84,7 @@ class SignIn:
         """A route whose handler is only called for people who have signed in and have this role or a higher one.
 
         While sessions cannot be checked, `during_outage` is called instead. Its response must contain nothing private.
+        The handler never gets a URL from another site that confirms an action (see same_origin.py).
         """
 
         async def endpoint(request: Request) -> Response:
@@ -97,6 +98,8 @@ class SignIn:
                 return _to_sign_in(request)
             if method != "GET":
                 self.check_same_origin(request)
+            elif url := self._url_without_forged_results(request):
+                return redirect(url)
             principal.require(role)
             before = PRINCIPAL.set(principal), ASSUMED_ORIGIN.set(self._public_url.assumed(request.scope))
             try:
@@ -257,23 +260,20 @@ class SignIn:
         return response
 
     def check_same_origin(self, request: Request) -> None:
-        """Raise Unauthorized if a page of another site may have sent this request.
-
-        Browsers send Sec-Fetch-Site only over TLS and to localhost, and Origin with every POST.
-        """
-        site = request.headers.get("sec-fetch-site")
-        is_same = (
-            site == "same-origin"
-            if site
-            else self._public_url.is_same(request.scope, request.headers.get("origin", ""))
-        )
-        if not is_same:
+        """Raise Unauthorized if a page of another site may have sent this request."""
+        if not is_same_origin(request, self._public_url):
             raise Unauthorized(
                 Message(
                     "This request came from another site. Reload the page and try again. If the service is behind a "
                     "reverse proxy, set PUBLIC_URL to the address in the browser."
                 )
             )
+
+    def _url_without_forged_results(self, request: Request) -> str:
+        """Return the URL to open instead, or an empty string if the requested one can be trusted."""
+        requested = _requested_url(request)
+        url = without_results(requested)
+        return "" if url == requested or is_same_origin(request, self._public_url) else url
 
     def _cookie_name(self, request: Request) -> str:
         """The name includes the port, because browsers send cookies to every port of a host."""
@@ -284,25 +284,22 @@ def _user_agent(request: Request) -> str:
     return request.headers.get("user-agent", "")
 
 
+def _requested_url(request: Request) -> str:
+    """Return the path and the query as they were sent. `request.url` decodes the path, which would break some tags."""
+    return b"?".join(filter(None, (request.scope["raw_path"], request.scope["query_string"]))).decode("latin-1")
+
+
 def _to_sign_in(request: Request) -> Response:
     """Redirect to the sign-in page. Raises Unauthorized instead if leaving the page could discard typed text."""
     if request.method == "POST" and not is_scripted(request):  # reloading sends the form again
         raise Unauthorized(Message("You are signed out. Sign in again in another tab, and then reload this page."))
     if request.method == "POST" or is_partial(request):
         raise Unauthorized(Message("You are signed out. Sign in again in another tab, and then continue here."))
-    # `request.url` decodes the path, which would break the URL of a tag such as "spring sale".
-    page = b"?".join(filter(None, (request.scope["raw_path"], request.scope["query_string"]))).decode("latin-1")
+    page = _requested_url(request)
     return redirect(PATH if page == HOME else f"{PATH}?{urlencode({'next': page})}")
 
 
 def _page_after(requested: str | None) -> str:
     """Return the page to show after signing in: the requested one if it shows links, otherwise HOME."""
     is_own = requested and _OWN_PAGE.fullmatch(requested) and ".." not in re.split("[/?#]", unquote(requested))
-    return _without_results(requested) if requested and is_own else HOME
-
-
-def _without_results(url: str) -> str:
-    """Remove the parameters that confirm an action. After a sign-in, `may_be_forged` cannot detect forged ones."""
-    path, _, query = url.partition("?")
-    kept = (part for part in query.split("&") if unquote(part.partition("=")[0]) not in _RESULT_PARAMETERS)
-    return f"{path}?{'&'.join(kept)}".removesuffix("?")
+    return without_results(requested) if requested and is_own else HOME

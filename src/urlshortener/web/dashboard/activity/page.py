@@ -31,7 +31,8 @@ from urlshortener.web.dashboard.change_descriptions import describe, describe_ac
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.links.change_messages import message_of, with_restore_note
 from urlshortener.web.dashboard.links.list_view import code_or_text
-from urlshortener.web.dashboard.render import may_be_forged, page_start, reader_zone, redirect, render, result_query
+from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
+from urlshortener.web.dashboard.same_origin import is_same_origin
 from urlshortener.web.public_url import PublicUrl
 
 _MAX_NAME_LENGTH = 320
@@ -93,19 +94,19 @@ class ActivityPage:
         name = view.name
         if name and (code := await self._find_typed_code(request, principal, name, is_known_name=bool(page.rows))):
             return redirect(_View(code=code).url())
-        result = result_query(request)
+        query = request.query_params
         examples = [(row, entry) for row in page.link_rows for entry in row.examples]
         links = await self._links.get_many(principal, {entry.code for _, entry in examples})
         history_codes = {entry.code for row, entry in examples if not row.action or _needs_history(entry, links)}
         # The response size could let another site guess a name letter by letter.
-        should_suggest = bool(name) and not page.rows and not may_be_forged(request)
+        should_suggest = bool(name) and not page.rows and is_same_origin(request, self._public_url)
         return await render(
             "activity.html",
             view=view,
             name=name,
-            message=await self._message(principal, result.get("done", ""), result.get("code", "")),
-            has_failed=result.get("done") in ("undo_incomplete", "undo_failed"),
-            row_undo=await read_result(self._links, principal, result),
+            message=await self._message(principal, query.get("done", ""), query.get("code", "")),
+            has_failed=query.get("done") in ("undo_incomplete", "undo_failed"),
+            row_undo=await read_result(self._links, principal, query),
             row_undo_path=UNDO_ROW,
             names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
             similar_names=await self._credentials.similar_names(principal, name) if should_suggest else (),
@@ -116,7 +117,7 @@ class ActivityPage:
             histories=await self._links.histories(principal, history_codes, SEARCHED_CHANGES),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
-            is_revoked="revoked" in result,
+            is_revoked="revoked" in query,
             describe=describe,
             describe_account_change=describe_account_change,
             zone=reader_zone(request),

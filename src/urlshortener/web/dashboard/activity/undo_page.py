@@ -27,11 +27,9 @@ from urlshortener.web.dashboard.activity.page import read_name
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields, read_form
 from urlshortener.web.dashboard.render import (
-    may_be_forged,
     reader_zone,
     redirect,
     render,
-    result_query,
     show_progress,
     undo_url,
 )
@@ -137,7 +135,7 @@ class UndoPage:
             return redirect(_url(replace(scope, since=await self._start_of_burst(scope))))
         credentials, zone = await self._credentials.find(principal, scope.author), reader_zone(request)
         skipped_links = await self._links.get_many(principal, scope.skipped)
-        if "undone" in request.query_params and not may_be_forged(request):
+        if "undone" in request.query_params:
             done = _Progress.read(request.query_params.multi_items())
             links = await self._links.get_many(principal, done.review)
             undone_links = await self._links.get_many(principal, done.examples)
@@ -161,13 +159,13 @@ class UndoPage:
         shown = step.plans[: min(_count_that_fit(step, scope), _MAX_SHOWN_PLANS)]
         older = step.cursors[shown[-1].link.code] if len(shown) < len(step.plans) else step.next
         last_kept = await self._entries_before(scope.since, scope, 1)
-        result = result_query(request)
+        query = request.query_params
         return await render(
             "undo.html",
             name=scope.author,
             credentials=credentials,
-            is_removed="removed" in result and not (credentials.people or credentials.keys),
-            revoked_count=int(result["revoked"]) if COUNT.fullmatch(result.get("revoked", "")) else 0,
+            is_removed="removed" in query and not (credentials.people or credentials.keys),
+            revoked_count=int(query["revoked"]) if COUNT.fullmatch(query.get("revoked", "")) else 0,
             since=scope.since,
             skip=_format_skipped(scope),
             skipped_codes=scope.skipped,

@@ -16,7 +16,7 @@ from urlshortener.analytics.day_record import ALL_LINKS
 from urlshortener.analytics.link_groups import LinkGroup
 from urlshortener.analytics.service import MAX_RANKED_LINKS, AnalyticsService
 from urlshortener.analytics.time_series import MAX_BUCKETS
-from urlshortener.errors import NotFound, Unavailable
+from urlshortener.errors import InvalidRequest, NotFound, Unavailable
 from urlshortener.links.link import Link
 from urlshortener.links.selection import DELETED, LinkFilter
 from urlshortener.links.service import LinkService
@@ -53,7 +53,6 @@ from urlshortener.web.dashboard.render import (
     reader_zone,
     redirect,
     render,
-    result_query,
     tag_url,
 )
 from urlshortener.web.dashboard.utm_parameters import find_campaign_link
@@ -111,7 +110,7 @@ class GroupPages:
             shown.sort(key=lambda tag: -1 if tag.clicks is None else tag.clicks, reverse=True)
         return await render(
             "tags.html",
-            message=tag_message(result_query(request)),
+            message=tag_message(request.query_params),
             tags=shown,
             first=first,
             next_name=tags[-1].name if len(tags) > _TAGS_ON_A_PAGE else "",
@@ -155,7 +154,7 @@ class GroupPages:
             group = await self._analytics.find_group(tag)
         except NotFound:
             if name := await self._links.tags.find_new_name(principal, tag):
-                return _open_renamed(request, name)
+                return _open_renamed(request, tag, name)
             if is_scripted(request):  # the browser shows the error on the current page
                 raise
             return await render("unknown_tag.html", status=404, tag=tag)
@@ -211,6 +210,15 @@ class GroupPages:
         part = await render_totals(view, sum(totals.values()), ranking, links)
         return await self._respond(request, principal, view, group, part=part, links=links)
 
+    async def _was_renamed(self, principal: Principal, old_name: str | None, group: LinkGroup | None) -> bool:
+        """Whether the tag had this name. Bookmarks and other sites lead here, so the URL alone proves nothing."""
+        if not (old_name and group):
+            return False
+        try:
+            return await self._links.tags.find_new_name(principal, old_name) == group.tag
+        except InvalidRequest:
+            return False
+
     async def _respond(
         self,
         request: Request,
@@ -225,7 +233,7 @@ class GroupPages:
             return refresh(request, part)
         return await render(
             "group.html",
-            message=tag_message(result_query(request)),
+            message=tag_message(request.query_params),
             clicks=part,
             view=view,
             view_in_service_zone=self._clicks.in_service_zone(view),
@@ -234,7 +242,7 @@ class GroupPages:
             group=group,
             deleted_count=await self._count_deleted(principal, group) if group else 0,
             is_period_replaced=group is not None and self._clicks.is_too_old_for_groups(request.query_params),
-            is_renamed="renamed" in request.query_params,
+            is_renamed=await self._was_renamed(principal, request.query_params.get("old_name"), group),
             is_editing="edit" in request.query_params,
             campaign_link=group and find_campaign_link(links.values(), group.tag),
             all_links=ListView(),
@@ -271,8 +279,8 @@ class GroupPages:
         return csv_download(table, name_parts, period, self._analytics.calendar.zone)
 
 
-def _open_renamed(request: Request, name: str) -> Response:
+def _open_renamed(request: Request, old_name: str, name: str) -> Response:
     """Redirect to the same view of a renamed tag. A page that is being refreshed shows a message instead."""
     if is_partial(request):
         raise NotFound(Message("This tag has been renamed to “%(tag)s”.", tag=name))
-    return redirect(f"{tag_url(name)}?{urlencode({**request.query_params, 'renamed': 1})}")
+    return redirect(f"{tag_url(name)}?{urlencode({**request.query_params, 'old_name': old_name})}")

@@ -68,7 +68,6 @@ from urlshortener.web.dashboard.render import (
     reader_zone,
     redirect,
     render,
-    result_query,
 )
 from urlshortener.web.dashboard.utm_parameters import (
     CHANNEL,
@@ -304,7 +303,7 @@ class ListPages:
             changed=[link.code for link in page.links if link.code in changed],
             created=await self._find_link(principal, request.query_params.get("created")),
             has_space="space" in request.query_params,
-            replaced=await self._find_link(principal, form.get("replaces") or result_query(request).get("replaces")),
+            replaced=await self._find_link(principal, form.get("replaces") or request.query_params.get("replaces")),
             restored=await self._find_link(principal, _restored_code(request)),
             message=with_block_note(message, request.query_params, blocked_domain),
             deleted=deleted,
@@ -350,7 +349,7 @@ class ListPages:
         self, request: Request, principal: Principal, deleted: Sequence[str], undo: Undo, page: LinkPage
     ) -> str:
         """Return the message that confirms the preceding change, or an empty string."""
-        query = result_query(request)
+        query = request.query_params
         action = "delete" if deleted else query.get("done", "")
         undoable = deleted or list(undo.versions)
         count = str(len(undoable)) if undoable else query.get("count", "")
@@ -388,7 +387,7 @@ class ListPages:
 
     async def _find_just_deleted(self, request: Request, principal: Principal) -> Sequence[str]:
         """The codes of the links that were just deleted, unless they have been restored."""
-        codes = result_query(request).getlist("deleted")
+        codes = request.query_params.getlist("deleted")
         try:
             if codes:
                 await self._links.get(principal, codes[0])

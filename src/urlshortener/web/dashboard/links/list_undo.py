@@ -14,7 +14,6 @@ from urlshortener.links.reversal import SEARCHED_CHANGES, is_undone, parse_value
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE
-from urlshortener.web.dashboard.render import may_be_forged
 
 _ITEM = re.compile("([0-9]{1,9}),(.+)")
 
@@ -52,9 +51,7 @@ class Undo:
 
     @classmethod
     def from_url(cls, request: Request) -> "Undo":
-        """Read the URL of the list after an action. If another site has opened it, it may be forged, and is ignored."""
-        if may_be_forged(request):
-            return cls()
+        """Read the URL of the list after an action."""
         return cls.parse(request.query_params.get("done", ""), request.query_params.getlist("undo"))
 
     @property
@@ -123,7 +120,7 @@ async def _undo_own_change(
     link = await links.get(principal, code)
     history = await links.history(principal, link.code, SEARCHED_CHANGES)
     change = history.find(undo.versions[code])
-    # `from_url` cannot detect every forged URL, for example over HTTP. So the change must match the message.
+    # The codes and versions come from the browser, so the change must match the message.
     if change is None or change.changed_by != principal.name or not _is_result_of(change, undo.action):
         return False
     if is_undone(change, link, history):
