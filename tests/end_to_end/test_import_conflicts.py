@@ -30,9 +30,9 @@ def test_one_button_states_the_outcome_of_the_choice(chromium: Browser, system: 
         expect(page.get_by_text("Will be:")).to_be_visible()
         if has_scripts:
             check_accessibility(page)
-        expect(button).to_have_text([f"Update /{code}"])
+        expect(button).to_have_text(["Save the updates and create the new links"])
         button.click()
-        page.get_by_role("button", name="Create 1 link", exact=True).click()
+        expect(page.get_by_text("1 link was updated.")).to_be_visible()
         expect(page.get_by_role("heading", name="1 link created")).to_be_visible()
     assert httpx.get(f"{system.shortener}/{code}", timeout=5).headers["Location"] == "https://example.com/moved"
 

@@ -63,9 +63,10 @@ def choose(page: httpx.Response, action: str, fields: Fields | None = None, row:
 
 
 async def update(browser: httpx.AsyncClient, page: httpx.Response, fields: Fields | None = None) -> httpx.Response:
-    """Choose to update all existing links, and press the button."""
+    """Choose to update all existing links, press the button, and return the next page."""
     [keys] = re.findall('name="update" value="([^"]*)"', page.text)
-    return await send(browser, choose(page, "update", fields), update=keys)
+    response = await send(browser, choose(page, "update", fields), update=keys)
+    return await browser.get(response.headers["Location"]) if response.is_redirect else response
 
 
 def codes_in(page: httpx.Response) -> list[str]:

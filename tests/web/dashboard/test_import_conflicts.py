@@ -38,11 +38,8 @@ async def test_a_conflict_is_not_an_error_and_its_link_is_kept(browser: httpx.As
 async def test_each_row_has_its_own_choice(browser: httpx.AsyncClient, links: Links) -> None:
     page = await check(browser, THREE_CONFLICTS)
     page = await send(browser, choose(page, "create", choose(page, "update", row="2"), row="5"), update="")
-    assert await codes_with_new_target(links) == {"ant"}
-    assert "/cat stays as it is. Now create the 4 new links." in text_of(page) and "Choose whether" not in page.text
-    assert "Review or undo the change" in page.text
-    result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
-    assert "2 links already existed. If you updated any of them, the changes are saved." in text_of(result)
+    result = text_of(await browser.get(page.headers["Location"]))
+    assert "4 links created 1 link was updated. Review or undo the change 1 other link already existed." in result
     assert await codes_with_new_target(links) == {"ant", "bee-2", "dog", "eel", "fox"}
 
 
@@ -56,7 +53,7 @@ async def test_the_update_can_be_selected_in_all_rows(browser: httpx.AsyncClient
     page = await send(browser, choose(await check(browser, THREE_CONFLICTS), "create", row="2"), update_all="yes")
     assert not await codes_with_new_target(links)
     await send(browser, TableForm(page.text).fields, update="")
-    assert await codes_with_new_target(links) == {"ant", "bee", "cat"}
+    assert await codes_with_new_target(links) == {"ant", "bee", "cat", "dog", "eel", "fox"}
 
 
 @pytest.mark.parametrize("action", ["keep", "update", "create"])
@@ -125,6 +122,5 @@ async def test_the_choices_are_kept_during_an_outage(browser: httpx.AsyncClient,
     assert "Nothing you typed is lost." in text_of(page) and "Create 4 links" in text_of(page)
     assert "Check the import" in text_of(page)
     page = await send(browser, TableForm(page.text).fields)
-    page = await send(browser, TableForm(page.text).fields, update="")
-    await create(browser, TableForm(page.text).fields)
+    await send(browser, TableForm(page.text).fields, update="")
     assert await codes_with_new_target(links) == {"ant", "bee-2", "dog", "eel", "fox"}

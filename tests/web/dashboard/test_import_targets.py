@@ -54,7 +54,8 @@ async def test_changed_targets_can_be_undone(browser: httpx.AsyncClient, links: 
     page = await update(browser, await check(browser, f"url,code\n{NEW},ant\n{NEW},bee\n{other_rows}"))
     changed = await browser.get(follow(page, "Review or undo the change"))
     assert "Undid the change to /ant, /bee." in text_of(await press_undo(browser, changed))
-    assert await saved_targets(links) == {"ant": f"{OLD}/ant", "bee": f"{OLD}/bee"}
+    created = {"cat": NEW} if other_rows else {}
+    assert await saved_targets(links) == {"ant": f"{OLD}/ant", "bee": f"{OLD}/bee", **created}
 
 
 async def test_more_than_one_page_of_changed_targets_is_undone_in_the_activity(browser: httpx.AsyncClient) -> None:
@@ -220,13 +221,3 @@ async def test_a_row_links_to_its_existing_link_unless_it_updates_it(browser: ht
     page = await check(browser, f"url,code\n{OLD},cat")
     assert follow(page, "Edit the existing link") == "/ui/links/cat?tab=settings"
     assert "Edit the existing link" not in (await check(browser, f"url,code\n{NEW},cat")).text
-
-
-async def test_the_import_is_not_finished_until_the_new_links_are_created(browser: httpx.AsyncClient) -> None:
-    for code in ("ant", "bee"):
-        await shorten(browser, OLD, code=code)
-    page = await check(browser, table_of(NEW, ["ant", "bee", "cat"]))
-    assert "After the update, you can create the new link." in text_of(page)
-    page = await update(browser, page)
-    assert "Create 1 link 2 links were updated. The import is not finished yet." in text_of(page)
-    assert [row["code"] for row in await create(browser, TableForm(page.text).fields)] == ["cat"]

@@ -27,13 +27,14 @@ async def test_titles_of_existing_links_are_updated_on_request(browser: httpx.As
         "No title is saved",
     ]
     page = await update(browser, page)
-    assert "Create 1 link 2 links were updated." in text_of(page) and 'name="update"' not in page.text
+    assert "1 link created 2 links were updated." in text_of(page) and 'name="update"' not in page.text
     saved = await links.service.get_many(ADMIN, ["ant", "bee", "cat", "dog", "eel"])
     assert {code: link.title for code, link in saved.items()} == {
         "ant": "Ant",
         "bee": "Bee",
         "cat": "Cat",
         "dog": "Dog",
+        "eel": "Eel",
     }
 
 

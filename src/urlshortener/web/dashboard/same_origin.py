@@ -7,7 +7,18 @@ from starlette.requests import Request
 from urlshortener.web.public_url import PublicUrl
 
 # The query parameters with which a page confirms the preceding action. Only our own pages may open such a URL.
-_RESULT_PARAMETERS = {"created", "deleted", "done", "removed", "revoked", "saved", "space", "unblocked", "undone"}
+_RESULT_PARAMETERS = {
+    "created",
+    "deleted",
+    "done",
+    "removed",
+    "revoked",
+    "saved",
+    "space",
+    "unblocked",
+    "undone",
+    "updated",
+}
 
 
 def is_same_origin(request: Request, public_url: PublicUrl) -> bool:

@@ -158,6 +158,11 @@ class Importer:
         return links, {position: row for position, row in rows.items() if isinstance(row, InvalidRequest)}
 
 
+def existing_codes(table: LinkTable, errors: Errors) -> dict[int, str]:
+    """Return the code of each link that already matches its row, by row number."""
+    return {table.numbers[each]: error.taken for each, error in errors.items() if isinstance(error, LinkExists)}
+
+
 def errors_to_correct(errors: Errors, kept: Container[int] = ()) -> Errors:
     """Return the errors that the user must correct. Rows in `kept` and rows whose link exists are skipped."""
     return {each: error for each, error in errors.items() if not (isinstance(error, LinkExists) or each in kept)}

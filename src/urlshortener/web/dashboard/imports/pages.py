@@ -1,31 +1,27 @@
 """The pages on which many links are created from a table."""
 
 import asyncio
-import dataclasses
 from collections.abc import Collection, Container, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.errors import Gone, InvalidBody, InvalidRequest, KeyReused, TooManyRequests, Unavailable
-from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
-from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.clicks.view import CALENDAR_PERIODS, PERIODS
 from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.imports.choices import Choices
 from urlshortener.web.dashboard.imports.columns import COLUMNS
-from urlshortener.web.dashboard.imports.importer import Findings, Importer, errors_to_correct
+from urlshortener.web.dashboard.imports.importer import Findings, Importer, errors_to_correct, existing_codes
 from urlshortener.web.dashboard.imports.preview import show_preview
 from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.spellings import apply_replacements
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import ADVICE, MAX_ADDED_TAGS_LENGTH, PART_ROWS, LinkTable
-from urlshortener.web.dashboard.links.list_undo import find_undo
-from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, ListView
 from urlshortener.web.dashboard.render import is_scripted, reader_zone, redirect, render
 from urlshortener.web.dashboard.utm_parameters import Campaigns
 from urlshortener.web.problems import BodyTooLarge
@@ -81,7 +77,7 @@ async def _submit_new(importer: Importer, texts: Mapping[str, bytes]) -> Respons
     try:
         table = await asyncio.to_thread(LinkTable.read, content)
         tags = await importer.suggest_tag(table) if typed_tags is None else typed_tags
-        table = dataclasses.replace(table, added_tags=tags)
+        table = replace(table, added_tags=tags)
         errors = await importer.check(table)
     except InvalidRequest as error:
         return await _form(_decode(texts.get("table", b"")), error.message, added_tags=typed_tags)
@@ -124,7 +120,8 @@ async def _submit_checked(
                 table, state, findings, choices, replaced="replace" in texts, copies_changed=copies_changed
             )
         if "update" in texts:
-            return await _update_links(importer, table, state, choices, _words(texts["update"]))
+            previewed = _words(texts["update"])
+            return await _update_links(importer, table, state, choices, previewed, then_create="then_create" in texts)
         to_skip = _words(texts.get("finish", b""))
         return await _submit_part(importer, table, state, choices, only_valid=only_valid, checksums_to_skip=to_skip)
     except Unavailable as error:
@@ -152,23 +149,34 @@ async def _edit_as_text(importer: Importer, table: LinkTable) -> Response:
 
 
 async def _update_links(
-    importer: Importer, table: LinkTable, state: ImportState, choices: Choices, previewed: Collection[str]
+    importer: Importer,
+    table: LinkTable,
+    state: ImportState,
+    choices: Choices,
+    previewed: Collection[str],
+    *,
+    then_create: bool,
 ) -> Response:
-    """Give existing links the previewed values of their rows, and show the table again."""
+    """Give existing links the previewed values of their rows, and show the table again.
+
+    With `then_create`, also create the new links and show the result, unless a row still needs the user's attention.
+    """
     found = await importer.updates.find(table, await importer.check(table))
-    result = await importer.updates.save(found.values(), {*previewed, *choices.updated.values()})
+    updated = await importer.updates.save(found.values(), {*previewed, *choices.updated.values()})
     errors = await importer.check(table)  # a row whose target was saved has no conflict any more
     findings = await importer.inspect(table, state, errors)
-    undo_url = await _undo_url(importer, result.saved)
-    return await show_preview(table, state, findings, choices, updated=result, undo_url=undo_url)
-
-
-async def _undo_url(importer: Importer, changed: Sequence[Link]) -> str:
-    """Return the URL of the list with an "Undo" button for these updates, or "" if the list cannot undo them."""
-    if not 0 < len(changed) <= LINKS_ON_A_PAGE:
-        return ""
-    undo = await find_undo(importer.links, importer.principal, "update", changed, importer.own_hosts)
-    return ListView(sort="changed").url_of(HOME, done=undo.action, undo=undo.items) if undo and undo.versions else ""
+    kept, problem = choices.kept_positions(table), ""
+    is_settled = findings.updates.keys() <= kept and not (updated.conflicts or errors_to_correct(errors, kept))
+    if then_create and is_settled and state.is_last_part(table):
+        try:
+            errors = await importer.create(table, state, kept, only_valid=False)
+            if not errors_to_correct(errors, kept):
+                state = replace(state, existing=state.existing + len(errors), copies=state.copies + len(table.copies))
+                return redirect(result_url(state, existing=existing_codes(table, errors), updated=updated))
+            findings = await importer.inspect(table, state, errors)
+        except Unavailable as error:  # the page must still say that the updates are saved
+            problem, choices = error.message, Choices(kept=choices.kept)
+    return await show_preview(table, state, findings, choices, updated=updated, problem=problem)
 
 
 async def _submit_part(
@@ -199,18 +207,16 @@ async def _submit_part(
     to_correct = sorted(each for each in invalid if not has_result or table.checksum(each) not in checksums_to_skip)
     failed = [each for each in range(len(pending), len(table.rows)) if each not in copies] + to_correct
     skipped = sorted(table.numbers[each] for each in invalid.keys() - to_correct)
-    state = dataclasses.replace(
-        state, existing=existing, skipped=state.skipped + len(skipped), copies=state.copies + len(copies)
-    )
+    state = replace(state, existing=existing, skipped=state.skipped + len(skipped), copies=state.copies + len(copies))
     if any(any(table.rows[position]) for position in later):
         rest = await asyncio.to_thread(table.only, [*later, *failed])
-        state = dataclasses.replace(state, done=done, failed=len(failed))
+        state = replace(state, done=done, failed=len(failed))
         return await _progress_page(rest, state, only_valid=only_valid)
     if not failed:
-        return redirect(result_url(state, skipped))
+        return redirect(result_url(state, skipped, existing_codes(table, errors)))
     rest = await asyncio.to_thread(table.only, failed)
     if has_links:  # keep the id, so that the result also lists the links that were created so far
-        state = dataclasses.replace(state, done=done, failed=0)
+        state = replace(state, done=done, failed=0)
     else:
         state = ImportState(existing=existing, skipped=state.skipped, copies=state.copies)
     # `check` cannot detect KeyReused or Gone, so keep those errors.

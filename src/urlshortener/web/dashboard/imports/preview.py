@@ -14,7 +14,7 @@ from urlshortener.web.dashboard.change_descriptions import describe_text_change,
 from urlshortener.web.dashboard.imports.choices import NO_CHOICES, Choices
 from urlshortener.web.dashboard.imports.columns import COLUMNS, LINK_COLUMNS, cell_options
 from urlshortener.web.dashboard.imports.importer import Findings
-from urlshortener.web.dashboard.imports.result_page import result_url
+from urlshortener.web.dashboard.imports.result_page import result_url, url_to_undo
 from urlshortener.web.dashboard.imports.spellings import MAX_REPLACEMENTS, format_replacements
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import MAX_ADDED_TAGS_LENGTH, PART_ROWS, LinkTable
@@ -33,17 +33,16 @@ async def show_preview(
     *,
     problem: str = "",
     updated: UpdateResult | None = None,
-    undo_url: str = "",
     nothing_created: bool = False,
     replaced: bool = False,
     copies_changed: bool = False,
 ) -> Response:
     """Show the first part of a table.
 
-    `problem` says why the table could not be checked. `updated` is the result of the update that has just been saved,
-    and `undo_url` opens a page that can undo it. `nothing_created` means that the user has tried to create the links,
-    but none were created. `replaced` means that UTM values have just been replaced. `copies_changed` means that
-    the user's changes have affected which rows are skipped as copies.
+    `problem` says why the table could not be checked. `updated` is the result of the update that has just been saved.
+    `nothing_created` means that the user has tried to create the links, but none were created. `replaced` means that
+    UTM values have just been replaced. `copies_changed` means that the user's changes have affected which rows are
+    skipped as copies.
     """
     count = await asyncio.to_thread(lambda: sum(map(any, table.rows)) - len(table.copies))
     new_targets = {position for position, (_, change) in findings.updates.items() if "target" in change.values}
@@ -55,6 +54,8 @@ async def show_preview(
     hidden_choices = choices.form_fields(table) if problem else {}  # conflicts cannot be found during an outage
     not_new = {*findings.existing, *retargeted, *conflict_rows, *hidden_choices}
     errors = {each: text for each, text in findings.errors.messages.items() if each not in not_new}
+    repeated_without_code = _repeated_without_code(table, findings)
+    needs_attention = errors or findings.duplicates or repeated_without_code or len(findings.updates) > MAX_UPDATES
     return await render(
         "import_table.html",
         table=table.first_part().with_left_out_cells(),
@@ -64,10 +65,11 @@ async def show_preview(
         copies=sorted(table.copies),
         copies_checksum=await asyncio.to_thread(lambda: table.copies_checksum),
         copies_changed=copies_changed,
-        repeated_without_code=_repeated_without_code(table, findings),
+        repeated_without_code=repeated_without_code,
         filled_columns=await asyncio.to_thread(lambda: table.with_left_out_cells().filled_columns),
         count=count,
         new_count=count - len(not_new),
+        update_also_creates=count > len(not_new) and state.is_last_part(table) and not needs_attention,
         state=state,
         errors=errors,
         conflict_rows=conflict_rows,
@@ -92,7 +94,7 @@ async def show_preview(
         created_url=result_url(state),
         problem=problem,
         updated=updated,
-        undo_url=undo_url,
+        undo_url=url_to_undo(updated.undo) if updated else "",
         nothing_created=nothing_created,
         labels=COLUMNS,
         cell_options=cell_options,

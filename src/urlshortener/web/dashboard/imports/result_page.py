@@ -1,6 +1,6 @@
 """The page with the links that an import created."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from functools import partial
 from urllib.parse import urlencode
 
@@ -9,6 +9,7 @@ from starlette.responses import Response
 
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import NotFound
+from urlshortener.link_key import is_link_key
 from urlshortener.links.bulk_change import MAX_CHANGED_LINKS, BulkChange
 from urlshortener.links.link import Link
 from urlshortener.links.service import LinkService
@@ -21,7 +22,9 @@ from urlshortener.web.dashboard import HOME, IMPORT
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_form
 from urlshortener.web.dashboard.imports.state import ImportState
 from urlshortener.web.dashboard.imports.table import PART_ROWS
+from urlshortener.web.dashboard.imports.updates import UpdateResult
 from urlshortener.web.dashboard.link_counts import ExportedClicks
+from urlshortener.web.dashboard.links.list_undo import Undo
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, ListView
 from urlshortener.web.dashboard.links.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import ask_to_confirm, count_links, redirect, render, show_progress
@@ -31,13 +34,33 @@ from urlshortener.web.translation import translate
 _SHOWN_LINKS = 100
 _MAX_COPIED_ROWS = 5_000  # including empty ones
 _MAX_NAMED_ROWS = 10
+_MAX_EXISTING_LENGTH = 1_000  # by default, nginx rejects a response with more than 4 kB of headers
 _NO_LINKS = Message("These links were created more than 30 days ago, or have been deleted.")
 
 
-def result_url(state: ImportState, skipped_rows: Sequence[int] = ()) -> str:
-    """Return the URL of the result. The page names the first of the skipped rows."""
-    query = urlencode({"skipped": skipped_rows[:_MAX_NAMED_ROWS]}, doseq=True)
-    return f"{IMPORT}/{state}?{query}" if query else f"{IMPORT}/{state}"
+def result_url(
+    state: ImportState,
+    skipped_rows: Sequence[int] = (),
+    existing: Mapping[int, str] | None = None,
+    updated: UpdateResult | None = None,
+) -> str:
+    """Return the URL of the result. The page names the first of the skipped rows, and confirms the updates.
+
+    `existing` has the codes of the links that were not created because they exist, by row number. The page lists
+    them, unless they would make the URL too long.
+    """
+    query: dict[str, object] = {"skipped": skipped_rows[:_MAX_NAMED_ROWS]}
+    items = [f"{number},{code}" for number, code in (existing or {}).items()]
+    if len(items) <= LINKS_ON_A_PAGE and len("".join(items)) <= _MAX_EXISTING_LENGTH:
+        query["existing"] = items
+    if updated and updated.saved:
+        query |= {"updated": len(updated.saved), "undo": updated.undo.items}
+    return f"{IMPORT}/{state}?{urlencode(query, doseq=True)}".removesuffix("?")
+
+
+def url_to_undo(undo: Undo) -> str:
+    """Return the URL of the list with an "Undo" button for these updates, or "" if there are none."""
+    return ListView(sort="changed").url_of(HOME, done=undo.action, undo=undo.items) if undo.versions else ""
 
 
 class ImportResultPage:
@@ -67,7 +90,9 @@ class ImportResultPage:
         can_copy_all = total <= PART_ROWS
         found = await self._links.find_created(principal, state.key_prefix, total if can_copy_all else _SHOWN_LINKS)
         by_row = state.by_row(found)
-        column = _with_gaps(by_row) if can_copy_all else []
+        existing = await self._find_existing(request, principal, by_row) if by_row else {}
+        column = _with_gaps(existing | by_row) if can_copy_all else []
+        updated = int(text) if COUNT.fullmatch(text := request.query_params.get("updated", "")) else 0
         return await render(
             "imported.html",
             links=list(found.values()),
@@ -76,7 +101,11 @@ class ImportResultPage:
             titles_and_urls=_titles_and_urls(column, origin) if total <= _SHOWN_LINKS else "",
             has_gaps=None in column,
             total=total,
-            existing=state.existing,
+            existing_links=existing,
+            first_row=min(existing | by_row, default=0),
+            existing=max(state.existing - updated, 0),
+            updated=updated,
+            undo_url=url_to_undo(Undo.parse("update", request.query_params.getlist("undo"))),
             skipped=state.skipped,
             copies=state.copies,
             skipped_rows=_skipped_rows(request),
@@ -106,6 +135,17 @@ class ImportResultPage:
         if 0 < count == len(codes) <= LINKS_ON_A_PAGE:  # the list offers to restore them
             return redirect(ListView().url_of(HOME, deleted=codes))
         return redirect(ListView().url_of(HOME, done="delete", count=count))
+
+    async def _find_existing(self, request: Request, principal: Principal, new_rows: Container[int]) -> dict[int, Link]:
+        """Return the links that `result_url` has put into the URL, by row number."""
+        items = (text.partition(",") for text in request.query_params.getlist("existing")[:LINKS_ON_A_PAGE])
+        codes = {int(number): code for number, _, code in items if COUNT.fullmatch(number) and is_link_key(code)}
+        links = await self._links.get_many(principal, list(codes.values())) if codes else {}
+        return {
+            number: links[code]
+            for number, code in sorted(codes.items())
+            if code in links and number not in new_rows and not links[code].is_deleted
+        }
 
     async def _confirm_deletion(self, request: Request, principal: Principal, state: ImportState) -> Response:
         total = await self._links.count_created(principal, state.key_prefix)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from urlshortener.errors import NotFound
 from urlshortener.links.link import Link
 from urlshortener.messages import Message
-from urlshortener.web.dashboard.imports.table import LinkTable
+from urlshortener.web.dashboard.imports.table import PART_ROWS, LinkTable
 
 _ID = re.compile("[0-9a-f]{16}((-[0-9]{1,6}){2,5})?")
 
@@ -43,6 +43,10 @@ class ImportState:
     def pending_rows(self, table: LinkTable) -> range:
         """Return the positions of the rows that have not been submitted yet."""
         return range(len(table.rows) - self.failed)
+
+    def is_last_part(self, table: LinkTable) -> bool:
+        """Whether one request can process all remaining rows."""
+        return len(table.rows) <= PART_ROWS and not self.failed
 
     @property
     def key_prefix(self) -> str:

@@ -18,6 +18,8 @@ from urlshortener.links.validation import NewLink
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard.imports.table import LinkTable
 from urlshortener.web.dashboard.link_form import as_tag
+from urlshortener.web.dashboard.links.list_undo import Undo, find_undo
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE
 
 MAX_UPDATES = 100
 """How many links one request updates. Each update is a transaction of its own."""
@@ -48,6 +50,7 @@ class UpdateResult(NamedTuple):
 
     saved: Sequence[Link]  # with their new values
     conflicts: int  # links that were not updated, because they or their rows have changed since the preview
+    undo: Undo  # without links if the list cannot undo these updates
 
 
 class LinkUpdates:
@@ -94,7 +97,12 @@ class LinkUpdates:
                 saved.append(
                     await self._links.update(self._principal, link.code, change, self._own_hosts, version=link.version)
                 )
-        return UpdateResult(saved, len(requested) - len(saved))
+        return UpdateResult(saved, len(requested) - len(saved), await self._find_undo(saved))
+
+    async def _find_undo(self, saved: Sequence[Link]) -> Undo:
+        if not 0 < len(saved) <= LINKS_ON_A_PAGE:
+            return Undo()
+        return await find_undo(self._links, self._principal, "update", saved, self._own_hosts) or Undo()
 
     async def _check(self, table: LinkTable, positions: Collection[int]) -> Sequence[_CheckedRow]:
         """Check only the code, the target, the title and the tags of these rows."""
