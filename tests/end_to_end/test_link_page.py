@@ -264,3 +264,15 @@ def test_a_single_qr_code_is_printed_large(chromium: Browser, system: System) ->
         picture = page.locator("#qr-codes svg")
         assert read_png(picture.screenshot()).text.endswith(f"/{code}?qr")
         assert picture.evaluate("svg => svg.clientWidth") > 10 * 96 / 2.54  # 10 cm
+
+
+def test_saved_disappears_if_saving_again_fails(chromium: Browser, system: System) -> None:
+    with new_page(chromium, has_errors=True) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{shorten(page)}?tab=settings")
+        page.get_by_role("button", name="Save", exact=True).click()
+        expect(page.get_by_text("Saved.")).to_be_visible()
+        page.context.clear_cookies()
+        page.get_by_role("button", name="Save", exact=True).press("Enter")
+        expect(page.get_by_text("You are signed out.")).to_be_visible()
+        expect(page.get_by_text("Saved.")).to_have_count(0)

@@ -127,6 +127,13 @@ async def test_the_changes_to_a_link_continue_on_the_next_page(
     assert follow(page, "Latest changes") == "/ui/activity?link=cat"
 
 
+async def test_a_domain_leads_to_its_links(browser: httpx.AsyncClient) -> None:
+    page = await browser.get("/ui/activity", params={"name": "https://www.Evil.example/"})
+    assert follow(page, "Show the links that lead to evil.example or its subdomains") == "/ui?domain=evil.example"
+    for name in (ANA, "nobody"):
+        assert "Show the links that lead" not in (await browser.get("/ui/activity", params={"name": name})).text
+
+
 async def test_the_names_of_people_and_keys_are_suggested(browser: httpx.AsyncClient, people: People) -> None:
     await people.invite(ADMIN, ANA, Role.EDITOR)
     await browser.post("/ui/keys", data={"name": "News", "role": "editor"})

@@ -111,7 +111,7 @@ async def test_an_extended_table_creates_only_its_new_links(browser: httpx.Async
     for _ in range(2):  # submitting it again gives the same result
         result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
         assert "1 link created 1 link already existed" in text_of(result)
-        assert codes_in(result) == ["bee", "ant"] and "Existing links s.example/ant" in text_of(result)
+        assert codes_in(result) == ["bee", "ant"] and "Existing links http://s.example/ant" in text_of(result)
     assert (await links.service.get(ADMIN, "ant")).title is None
 
 

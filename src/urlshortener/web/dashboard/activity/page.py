@@ -30,7 +30,7 @@ from urlshortener.web.dashboard.activity.rows import AccountEntry, ActivityRows,
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.links.change_messages import message_of, with_restore_note
-from urlshortener.web.dashboard.links.list_view import code_or_text
+from urlshortener.web.dashboard.links.list_view import ListView, code_or_text
 from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
 from urlshortener.web.dashboard.same_origin import is_same_origin
 from urlshortener.web.public_url import PublicUrl
@@ -110,6 +110,7 @@ class ActivityPage:
             row_undo_path=UNDO_ROW,
             names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
             similar_names=await self._credentials.similar_names(principal, name) if should_suggest else (),
+            domain=ListView(q=name).searched_domain,
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
             page=page,

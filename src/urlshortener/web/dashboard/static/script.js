@@ -652,6 +652,9 @@ document.addEventListener("input", (event) => {
   if (event.isTrusted && event.target.id === "code") document.querySelector("[name=suggested_code]")?.remove();
 });
 
+// An earlier "Saved." must not remain if saving fails this time.
+document.addEventListener("submit", (event) => event.target.querySelector(".saved")?.remove());
+
 // ---- list of links
 
 // After an action on some links, the list keeps its position in the window.
