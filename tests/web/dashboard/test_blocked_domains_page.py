@@ -87,7 +87,7 @@ async def test_many_links_are_disabled_in_steps_which_can_be_undone_after_unbloc
     await change(browser, action="disable", code="old")
     clock.advance(hours=1)
     page = await submit(browser, domain="evil.example")
-    assert "1 other link is already disabled. To enable the links again later, unblock" in text_of(page)
+    assert "1 other link is already disabled. To enable a link again later," in text_of(page)
     progress = await disable(browser, page, "Disable 2 links")
     assert "2 of 3 done" in text_of(progress)
     await change(browser, "/ui/change?domain=evil.example", **hidden_fields(progress))

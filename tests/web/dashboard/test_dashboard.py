@@ -42,7 +42,7 @@ async def test_a_new_link_has_a_warning_if_it_only_works_locally(browser: httpx.
     await shorten(browser, "https://example.com/", code="cat")
     warning, local = "only works on this computer", "http://localhost:8080"
     await browser.post(f"{local}/ui/sign-in", data={"key": API_KEY}, headers={"Origin": local})
-    assert warning in (await browser.get(f"{local}/ui?created=cat")).text
+    assert warning in (await browser.get(f"{local}/ui?created=cat", headers={"Origin": local})).text
     assert warning not in (await browser.get("/ui?created=cat")).text
 
 

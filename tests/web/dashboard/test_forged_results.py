@@ -48,8 +48,11 @@ async def test_only_our_own_pages_can_open_a_result(browser: httpx.AsyncClient, 
 
 
 @pytest.mark.parametrize(("url", "message"), RESULTS)
-async def test_signing_in_does_not_lead_to_a_result(browser: httpx.AsyncClient, url: str, message: str) -> None:
-    page = await browser.post("/ui/sign-in", data={"key": API_KEY, "next": url}, follow_redirects=True)
+@pytest.mark.parametrize("fragment", ["", "#"])
+async def test_signing_in_does_not_lead_to_a_result(
+    browser: httpx.AsyncClient, url: str, message: str, fragment: str
+) -> None:
+    page = await browser.post("/ui/sign-in", data={"key": API_KEY, "next": url + fragment}, follow_redirects=True)
     assert page.url.path == url.partition("?")[0]
     assert message not in text_of(page)
 

@@ -97,7 +97,7 @@ async def test_a_link_can_open_the_advice_on_the_public_address(
     assert f"Public address ({subject}) is local" in text_of(page)
     before, row = page.text.split('<div id="address">')
     assert "<details open>" not in before and "<details open>" in row.partition("</div>")[0]
-    assert "needs access to the server" in row and "needs access to the server" not in before
+    assert "requires access to the server" in row and "requires access to the server" not in before
     assert "<details open>" not in (await browser.get("/ui/health")).text
 
 

@@ -48,7 +48,7 @@ async def test_copied_links_line_up_with_the_table_if_rows_are_skipped(browser: 
         "http://s.example/ant\n\n\nhttp://s.example/bee",
         "A\thttp://s.example/ant\r\n\t\r\n\t\r\nB\thttp://s.example/bee",
     ]
-    assert "starting at row 3. Rows without a link on this page" in text_of(result) and "B (row 6)" in text_of(result)
+    assert "starting at row 3. Rows that are not copied" in text_of(result) and "B (row 6)" in text_of(result)
 
 
 @pytest.mark.parametrize("suffixes", [("0000000000", "0000000001"), ("000002", "900000")])

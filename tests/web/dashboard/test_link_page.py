@@ -184,7 +184,7 @@ async def test_there_is_no_percentage_if_clicks_began_late_in_the_previous_perio
     await shorten(browser, "https://example.com/", code="cat")
     await stats.record([access_event("cat", n, clock.at - timedelta(days=days_ago)) for n in range(30)])
     shown = figures(await browser.get("/ui/links/cat?period=7d"))
-    assert (shown["Clicks by people"], shown["Previous period"]) == (expected, "30")
+    assert (shown["Clicks by people"], shown["Previous period"].split()[0]) == (expected, "30")
     explained = text_of(await browser.get("/ui/links/cat?period=7d&why=1"))
     assert explained.count("no trend") == (0 if "%" in expected else 1)
 

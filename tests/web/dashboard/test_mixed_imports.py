@@ -15,6 +15,7 @@ from urlshortener.errors import Unavailable
 from urlshortener.links.link import Change
 from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard.imports import preview, result_page, updates
+from urlshortener.web.dashboard.imports.importer import Importer
 
 OLD, NEW = "https://example.com/old", "https://example.com/new"
 TABLE = f"url,code\n{NEW},ant\n{NEW},dog\n{NEW},bee\n{OLD},cat"
@@ -40,7 +41,7 @@ async def test_one_button_updates_and_creates(browser: httpx.AsyncClient, links:
     page = await check(browser, TABLE)
     assert "<h1>Update 2 links and create 1 link</h1>" in page.text and "After the update" not in page.text
     result = await update(browser, page)
-    assert "1 link created 2 links were updated." in text_of(result) and "1 other link already" in text_of(result)
+    assert "1 link created 2 links were updated." in text_of(result) and "1 row was skipped" in text_of(result)
     assert await codes_with_new_target(links) == {"ant", "bee", "dog"}
     assert copied_codes(result) == ["ant", "dog", "bee", "cat"] and "starting at row 2." in text_of(result)
 
@@ -74,9 +75,10 @@ async def test_a_link_that_has_changed_since_the_preview_stops_the_import(
     assert await codes_with_new_target(links) == {"bee"}
 
 
-async def test_the_updates_are_confirmed_if_creating_fails(browser: httpx.AsyncClient, links: Links) -> None:
+@pytest.mark.parametrize("step", ["inspect", "create"])
+async def test_the_updates_are_confirmed_if_a_later_step_fails(browser: httpx.AsyncClient, step: str) -> None:
     page = await check(browser, TABLE)
-    with patch.object(type(links.service), "create_many", side_effect=Unavailable("The database is down.")):
+    with patch.object(Importer, step, side_effect=Unavailable("The database is down.")):
         page = await update(browser, page)
     assert f"2 links were updated. {NOT_FINISHED}" in text_of(page) and "The database is down." in text_of(page)
     assert [row["code"] for row in await create(browser, TableForm(page.text).fields)] == ["dog"]
@@ -92,6 +94,17 @@ async def test_nothing_is_created_while_a_row_needs_attention(
     assert await codes_with_new_target(links) == {"ant", "bee"}
 
 
+async def test_a_duplicate_of_a_new_target_is_shown_first(browser: httpx.AsyncClient, links: Links) -> None:
+    page = await update(browser, await check(browser, f"url,code\n{NEW},ant\n{NEW}/b,bee\n{NEW},"))
+    assert "This row would create a duplicate" in text_of(page)
+    assert await codes_with_new_target(links) == {"ant"}
+
+
+async def test_one_step_is_not_promised_if_an_updated_row_has_an_invalid_cell(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, f"url,code,expires_at\n{NEW},ant,soon\n{NEW},bee,\n{NEW},dog,")
+    assert "<h1>Update 2 existing links</h1>" in page.text
+
+
 async def test_the_last_of_several_updates_also_creates(browser: httpx.AsyncClient, links: Links) -> None:
     with patch.object(preview, "MAX_UPDATES", 1), patch.object(updates, "MAX_UPDATES", 1):
         page = await update(browser, await check(browser, TABLE))
@@ -103,7 +116,7 @@ async def test_the_last_of_several_updates_also_creates(browser: httpx.AsyncClie
 async def test_a_link_that_is_kept_with_another_target_is_not_copied(browser: httpx.AsyncClient) -> None:
     page = await check(browser, f"url,code\n{NEW},dog\n{NEW},ant\n{NEW},eel\n{OLD},cat")
     result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
-    assert copied_codes(result) == ["dog", "", "eel", "cat"]
+    assert copied_codes(result) == ["dog", "", "eel", "cat"] and ">Copy the short links<" in result.text
 
 
 async def test_the_button_says_so_if_it_copies_only_the_new_links(browser: httpx.AsyncClient) -> None:
@@ -112,8 +125,16 @@ async def test_the_button_says_so_if_it_copies_only_the_new_links(browser: httpx
     assert copied_codes(result) == ["dog"] and ">Copy the new short link<" in result.text
 
 
-async def test_a_forged_result_confirms_no_update_and_lists_only_real_links(browser: httpx.AsyncClient) -> None:
+async def test_another_site_cannot_forge_a_result(browser: httpx.AsyncClient) -> None:
+    path = (await update(browser, await check(browser, TABLE))).url.path
+    forged_id = "0000000000000000-0-0-7-3"
+    browser.headers["Sec-Fetch-Site"] = "cross-site"
+    page = await browser.get(f"{path}?updated=7&existing=2,cat&counts={forged_id}", follow_redirects=True)
+    assert page.url.query == b"" and copied_codes(page) == ["dog"]
+    assert (await browser.get(f"/ui/import/{forged_id}?counts={forged_id}", follow_redirects=True)).status_code == 404
+
+
+async def test_a_result_lists_only_real_links(browser: httpx.AsyncClient) -> None:
     result = await update(browser, await check(browser, TABLE))
-    url = f"{result.url.path}?updated=7&existing=1,missing&existing=x,ant&existing=2,%00&existing=3,ant"
-    page = await browser.get(url, headers={"Sec-Fetch-Site": "cross-site"}, follow_redirects=True)
-    assert "were updated" not in text_of(page) and copied_codes(page) == ["dog"]
+    url = f"{result.url.path}?existing=1,missing&existing=x,ant&existing=2,%00&existing=3,ant"
+    assert copied_codes(await browser.get(url)) == ["dog"]

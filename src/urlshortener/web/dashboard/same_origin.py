@@ -1,4 +1,4 @@
-"""Tells requests from these pages apart from those that another site has caused."""
+"""Distinguishes same-origin requests from cross-site ones."""
 
 from urllib.parse import unquote
 
@@ -8,16 +8,8 @@ from urlshortener.web.public_url import PublicUrl
 
 # The query parameters with which a page confirms the preceding action. Only our own pages may open such a URL.
 _RESULT_PARAMETERS = {
-    "created",
-    "deleted",
-    "done",
-    "removed",
-    "revoked",
-    "saved",
-    "space",
-    "unblocked",
-    "undone",
-    "updated",
+    *("created", "deleted", "done", "removed", "revoked", "saved", "space", "unblocked", "undone"),
+    *("counts", "existing", "skipped", "updated"),  # of an import
 }
 
 
@@ -33,8 +25,8 @@ def is_same_origin(request: Request, public_url: PublicUrl) -> bool:
 
 
 def without_results(url: str) -> str:
-    """Remove the query parameters that confirm an action. A URL without any is returned unchanged."""
-    path, _, query = url.partition("?")
+    """Remove the query parameters that confirm an action, and the fragment. Other URLs are returned unchanged."""
+    path, _, query = url.partition("#")[0].partition("?")
     parts = query.split("&")
     kept = [part for part in parts if unquote(part.partition("=")[0]) not in _RESULT_PARAMETERS]
     return url if kept == parts else f"{path}?{'&'.join(kept)}".removesuffix("?")

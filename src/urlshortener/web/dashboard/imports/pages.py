@@ -163,20 +163,20 @@ async def _update_links(
     """
     found = await importer.updates.find(table, await importer.check(table))
     updated = await importer.updates.save(found.values(), {*previewed, *choices.updated.values()})
-    errors = await importer.check(table)  # a row whose target was saved has no conflict any more
-    findings = await importer.inspect(table, state, errors)
-    kept, problem = choices.kept_positions(table), ""
-    is_settled = findings.updates.keys() <= kept and not (updated.conflicts or errors_to_correct(errors, kept))
-    if then_create and is_settled and state.is_last_part(table):
-        try:
+    try:
+        errors = await importer.check(table)  # a row whose target was saved has no conflict any more
+        findings, kept = await importer.inspect(table, state, errors), choices.kept_positions(table)
+        needs_attention = updated.conflicts or findings.duplicates or findings.updates.keys() - kept
+        if then_create and state.is_last_part(table) and not needs_attention:
             errors = await importer.create(table, state, kept, only_valid=False)
             if not errors_to_correct(errors, kept):
                 state = replace(state, existing=state.existing + len(errors), copies=state.copies + len(table.copies))
                 return redirect(result_url(state, existing=existing_codes(table, errors), updated=updated))
             findings = await importer.inspect(table, state, errors)
-        except Unavailable as error:  # the page must still say that the updates are saved
-            problem, choices = error.message, Choices(kept=choices.kept)
-    return await show_preview(table, state, findings, choices, updated=updated, problem=problem)
+    except Unavailable as error:  # the page must still say that the updates are saved
+        choices = Choices(kept=choices.kept)
+        return await show_preview(table, state, Findings(), choices, updated=updated, problem=error.message)
+    return await show_preview(table, state, findings, choices, updated=updated)
 
 
 async def _submit_part(

@@ -1,6 +1,7 @@
 """The page with the links that an import created."""
 
 from collections.abc import Container, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from urllib.parse import urlencode
 
@@ -50,12 +51,14 @@ def result_url(
     them, unless they would make the URL too long.
     """
     query: dict[str, object] = {"skipped": skipped_rows[:_MAX_NAMED_ROWS]}
+    if state.existing or state.skipped or state.copies:
+        query["counts"] = state
     items = [f"{number},{code}" for number, code in (existing or {}).items()]
     if len(items) <= LINKS_ON_A_PAGE and len("".join(items)) <= _MAX_EXISTING_LENGTH:
         query["existing"] = items
     if updated and updated.saved:
         query |= {"updated": len(updated.saved), "undo": updated.undo.items}
-    return f"{IMPORT}/{state}?{urlencode(query, doseq=True)}".removesuffix("?")
+    return f"{IMPORT}/{state.id}?{urlencode(query, doseq=True)}".removesuffix("?")
 
 
 def url_to_undo(undo: Undo) -> str:
@@ -73,7 +76,7 @@ class ImportResultPage:
 
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""
-        state = ImportState.parse(request.path_params["id"])
+        state = _read_state(request)
         total = await self._links.count_created(principal, state.key_prefix)
         if not total and not state.existing:
             raise NotFound(_NO_LINKS)
@@ -176,6 +179,12 @@ class ImportResultPage:
             if len(links) >= total:
                 break
         return links
+
+
+def _read_state(request: Request) -> ImportState:
+    """Read the id from the path, and the counts from the query, which another site cannot forge."""
+    import_id = ImportState.parse(request.path_params["id"]).id
+    return replace(ImportState.parse(request.query_params.get("counts", import_id)), id=import_id)
 
 
 def _skipped_rows(request: Request) -> Sequence[str]:
