@@ -28,6 +28,7 @@ def test_the_hint_for_escape_appears_only_if_this_key_goes_back(chromium: Browse
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("link", name="Edit").click()
         hint = page.locator(".save-bar a kbd")
+        expect(page.get_by_label("Target URL")).to_be_focused()  # otherwise, the script would move the focus later
         page.get_by_label("Note").focus()
         expect(hint).to_be_hidden()
         page.keyboard.press("Escape")

@@ -321,9 +321,8 @@ def test_a_button_updates_titles_from_a_table_but_enter_does_not(chromium: Brows
         title.fill("Summer ")
         page.keyboard.press("Enter")
         expect(title).to_have_attribute("value", "Summer")  # in the new preview
-        page.get_by_role("button", name="Update 1 existing link").click()
+        page.get_by_role("button", name="Update 1 link and create 1 link").click()
         expect(page.get_by_role("main").get_by_text("1 link was updated.")).to_be_visible()
-        page.get_by_role("button", name="Create 1 link").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("1 link created")
         page.goto(f"{pages_of(system)}/ui/links/{code}")
         expect(page.get_by_role("heading", level=1)).to_have_text("Summer")
