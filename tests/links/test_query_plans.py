@@ -111,6 +111,11 @@ async def _tagging_sampled_links(connection: AsyncConnection) -> None:
         await connection.execute(sa.update(links).where(links.c.id < UUID(int=count)).values(tags=tags))
 
 
+async def _update(database: Database, condition: sa.ColumnElement[bool], **values: object) -> None:
+    statement = sa.update(links).where(condition).values(values)
+    await database.long_transaction(lambda connection: connection.execute(statement))
+
+
 async def _analysing_postgresql(connection: AsyncConnection) -> None:
     if connection.dialect.name == "postgresql":  # as autovacuum does; SQLite has no statistics in production either
         await connection.execute(sa.text("ANALYZE"))
@@ -290,6 +295,24 @@ async def test_earlier_keys_without_newer_links_need_one_statement_each(database
     page = await SqlLinkRepository(database).page(9, None, selection)
     assert [link.code for link in page.links] == [f"code{2999 - step}" for step in range(9)]
     assert database.count_statements() < 2 * 10
+
+
+async def test_a_term_that_only_the_oldest_key_has_used_is_searched_once(database: RecordingDatabase) -> None:
+    """The sample has the term and none of the keys, so it suggests checking the links of each key."""
+    keys, replaced = ApiKeys(database, lambda: NOW), None
+    for number in range(6):
+        replaced = (await keys.create(ADMIN, str(number), Role.EDITOR, replaces=replaced))[0].id
+        first = 1_000 + 3_000 * number
+        is_own = links.c.id.between(UUID(int=first), UUID(int=first + 2_999))
+        await _update(database, is_own, created_by=f"key {number}")
+    await _update(database, sa.or_(links.c.id < UUID(int=20), links.c.code.like("code10__")), tags=["giraffe"])
+    store, all_keys = SqlLinkRepository(database), replace(_FIRST_SPACE, created_by="key 5", with_earlier_keys=True)
+    for selection in (replace(all_keys, tag="giraffe"), replace(all_keys, text="giraffe")):
+        database.count_statements()
+        page = await store.page(9, None, selection)
+        assert [link.code for link in page.links] == [f"code{1099 - step}" for step in range(9)]
+        assert await store.count(selection, 1_000) == 90
+        assert database.count_statements() < 15
 
 
 async def test_old_links_of_several_keys_are_searched_without_checking_newer_links(database: RecordingDatabase) -> None:

@@ -70,7 +70,7 @@ class SqlLinkLists:
         until = after.value if after is not None and sort == CREATED and isinstance(after.value, datetime) else None
         conditions = replace(await self.conditions(selection), until=until)
         query = ListQuery(LINK_COLUMNS, conditions, limit + 1, sort, after)  # one more, to detect another page
-        read = self._list_by_creator if sort == CREATED and await self._is_faster_by_creator(conditions) else self._list
+        read = self._list_by_creator if sort == CREATED and conditions.earlier_keys else self._list
         rows, total, min_total = await read(query)
         found = [Link(*row[: len(LINK_COLUMNS)]) for row in rows[:limit]]
         if len(rows) <= limit:
@@ -78,22 +78,24 @@ class SqlLinkLists:
         unique = found[-1].id if sort in (CREATED, CHANGED) else found[-1].code
         return LinkPage(found, PageCursor(rows[limit - 1][len(LINK_COLUMNS)], unique), total, min_total)
 
-    async def _is_faster_by_creator(self, conditions: FilterConditions) -> bool:
-        """Whether to read a key and its earlier keys separately. False if each would repeat an index lookup."""
-        if not conditions.earlier_keys:
-            return False
-        return not conditions.terms or (await self._sample(conditions)).terms_to_check == conditions.terms
-
     async def _list_by_creator(self, query: ListQuery) -> _Found:
-        """Merge the newest links of several creators. The index of creators has this order only for one at a time."""
+        """Merge the newest links of several creators. The index of creators has this order only for one at a time.
+
+        If the terms are rare in the newest links of any creator, all creators share one search instead.
+        """
+        sample = await self._sample(query.filter) if query.filter.terms else None
+        if sample and sample.terms_to_check != query.filter.terms:
+            return await self._list(query)
         rows: Rows = []
         for part in query.filter.by_creator():
             is_full = len(rows) == query.limit
-            conditions = part.created_since(rows[-1].created_at) if is_full else part
-            if is_full and conditions.terms and not await self._count(_select_matches(conditions.rest()), 1):
-                continue  # no link of this key is new enough, and a search would need several statements
-            found = await self._list(replace(query, filter=conditions))
-            rows = nlargest(query.limit, [*rows, *found.rows], key=attrgetter("created_at", "id"))
+            own = replace(query, filter=part.created_since(rows[-1].created_at) if is_full else part)
+            if is_full and sample and not await self._count(_select_matches(own.filter.rest()), 1):
+                continue  # no link of this key is new enough, and a scan would need several statements
+            found = await self._scan_first_links(own, sample) if sample else (await self._list(own)).rows
+            if found is None:
+                return await self._list(query)
+            rows = nlargest(query.limit, [*rows, *found], key=attrgetter("created_at", "id"))
         return _Found(rows)
 
     async def _list(self, query: ListQuery) -> _Found:
@@ -190,8 +192,6 @@ class SqlLinkLists:
         conditions = await self.conditions(selection)
         if limit is None:
             return await self._count_all(conditions)
-        if await self._is_faster_by_creator(conditions):
-            return await self._count_by_creator(conditions, limit)
         if conditions.needs_only_link_tags:
             return await self._count(tagged_codes_statement(conditions), limit)
         if conditions.terms:
@@ -199,13 +199,6 @@ class SqlLinkLists:
         if conditions.can_use_unclicked_table:  # stale rows are rare, and verifying each row would be slow
             return await self._count(select(unclicked_links.c.id).where(*conditions.in_unclicked_table()), limit)
         return await self._count(_select_matches(conditions.all()), limit)
-
-    async def _count_by_creator(self, conditions: FilterConditions, limit: int) -> int:
-        count = 0
-        for part in conditions.by_creator():
-            if count < limit:
-                count += await self.count(part.selection, limit - count)
-        return count
 
     async def _count_all(self, conditions: FilterConditions) -> int:
         """Count all matches. If an index has only a few, this does not wait for a scan."""
