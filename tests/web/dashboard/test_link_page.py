@@ -7,7 +7,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.web.conftest import Clock, access_event
+from tests.web.conftest import API_KEY, Clock, access_event
 from tests.web.dashboard import pages
 from tests.web.dashboard.pages import figures, shorten, sign_in, text_of
 from tests.web.qr_reader import read_png, read_svg
@@ -204,11 +204,15 @@ async def test_clicks_that_came_later_in_the_period_before_are_not_compared(
     assert note not in text_of(await browser.get("/ui/links/cat?from=2026-11-17&to=2026-11-17&why=1"))
 
 
-async def test_all_time_leads_to_a_comparison(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock) -> None:
+@pytest.mark.parametrize(("age", "days"), [(0, 7), (44, 7), (45, 30)])
+async def test_all_time_leads_to_a_comparison_that_fits_the_age_of_the_link(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, age: int, days: int
+) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await follow(stats, clock, GERMAN)
-    clock.advance(minutes=1)
-    comparison = pages.follow(await browser.get("/ui/links/cat?period=all"), "Compare the last 30 days.*?")
+    clock.advance(days=age, minutes=1)
+    await browser.post("/ui/sign-in", data={"key": API_KEY})
+    comparison = pages.follow(await browser.get("/ui/links/cat?period=all"), f"Compare the last {days} days.*?")
     assert "Previous period" in figures(await browser.get(comparison))
 
 

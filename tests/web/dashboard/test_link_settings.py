@@ -168,3 +168,11 @@ async def test_line_breaks_in_a_pasted_target_are_removed(browser: httpx.AsyncCl
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", url="example.com/long\r\n/page")
     assert (await links.service.get(ADMIN, "cat")).target == "https://example.com/long/page"
+
+
+@pytest.mark.parametrize(("query", "is_passed_on"), [("", True), ("?a=1", False)])
+async def test_a_link_with_subpages_says_if_it_passes_on_parameters(
+    browser: httpx.AsyncClient, query: str, *, is_passed_on: bool
+) -> None:
+    await shorten(browser, f"https://example.com/docs{query}", code="manual", forward_path="on")
+    assert ("Passes query parameters on" in (await browser.get("/ui/links/manual")).text) == is_passed_on

@@ -88,10 +88,18 @@ async def test_the_updates_are_confirmed_if_a_later_step_fails(browser: httpx.As
 async def test_nothing_is_created_while_a_row_needs_attention(
     browser: httpx.AsyncClient, links: Links, row: str
 ) -> None:
-    page = await check(browser, f"{TABLE}\n{row}")
-    assert "After the update, you can create the new links." in text_of(page)
-    assert NOT_FINISHED in text_of(await update(browser, page))
+    assert NOT_FINISHED in text_of(await update(browser, await check(browser, f"{TABLE}\n{row}")))
     assert await codes_with_new_target(links) == {"ant", "bee"}
+
+
+async def test_a_corrected_error_needs_no_second_step(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, f"{TABLE}\nno address,fox")
+    assert "2 links created" in text_of(await update(browser, page, corrected(page, "no address", NEW)))
+
+
+async def test_each_updated_link_leads_to_its_history(browser: httpx.AsyncClient) -> None:
+    result = await update(browser, await check(browser, TABLE))
+    assert re.findall('href="/ui/links/([a-z]+)[?]tab=history"', result.text) == ["ant", "bee"]
 
 
 async def test_a_duplicate_of_a_new_target_is_shown_first(browser: httpx.AsyncClient, links: Links) -> None:

@@ -55,13 +55,9 @@ async def show_preview(
     not_new = {*findings.existing, *retargeted, *conflict_rows, *hidden_choices}
     errors = {each: text for each, text in findings.errors.messages.items() if each not in not_new}
     repeated_without_code = _repeated_without_code(table, findings)
-    has_invalid_cells = any(cells.keys() - {"code"} for cells in findings.errors.messages.values())  # also in updates
+    has_hidden_errors = any(findings.errors.messages.get(each, {}).keys() - {"code"} for each in not_new)
     needs_attention = (
-        errors
-        or has_invalid_cells
-        or findings.duplicates
-        or repeated_without_code
-        or len(findings.updates) > MAX_UPDATES
+        has_hidden_errors or findings.duplicates or repeated_without_code or len(findings.updates) > MAX_UPDATES
     )
     return await render(
         "import_table.html",

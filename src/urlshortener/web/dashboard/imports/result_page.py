@@ -96,6 +96,7 @@ class ImportResultPage:
         existing = await self._find_existing(request, principal, by_row) if by_row else {}
         column = _with_gaps(existing | by_row) if can_copy_all else []
         updated = int(text) if COUNT.fullmatch(text := request.query_params.get("updated", "")) else 0
+        undo = Undo.parse("update", request.query_params.getlist("undo"))
         return await render(
             "imported.html",
             links=list(found.values()),
@@ -108,7 +109,8 @@ class ImportResultPage:
             first_row=min(existing | by_row, default=0),
             existing=max(state.existing - updated, 0),
             updated=updated,
-            undo_url=url_to_undo(Undo.parse("update", request.query_params.getlist("undo"))),
+            undo_url=url_to_undo(undo),
+            undoable_codes=undo.versions,
             skipped=state.skipped,
             copies=state.copies,
             skipped_rows=_skipped_rows(request),
