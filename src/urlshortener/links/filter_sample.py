@@ -134,6 +134,11 @@ class FilterSample:
         return frozenset(term for term, share in self.term_shares.items() if share >= min_share)
 
     @property
+    def checks_all_terms(self) -> bool:
+        """Whether no term is worth looking up."""
+        return self.terms_to_check == self.filter.terms
+
+    @property
     def reads_many_links(self) -> bool:
         """Whether finding all matches may read a large part of the links."""
         if looked_up := self.term_shares.keys() - self.terms_to_check:

@@ -84,7 +84,7 @@ class SqlLinkLists:
         If the terms are rare in the newest links of any creator, all creators share one search instead.
         """
         sample = await self._sample(query.filter) if query.filter.terms else None
-        if sample and sample.terms_to_check != query.filter.terms:
+        if sample and not sample.checks_all_terms:
             return await self._list(query)
         rows: Rows = []
         for part in query.filter.by_creator():
@@ -194,6 +194,8 @@ class SqlLinkLists:
             return await self._count_all(conditions)
         if conditions.needs_only_link_tags:
             return await self._count(tagged_codes_statement(conditions), limit)
+        if conditions.earlier_keys and conditions.terms and (await self._sample(conditions)).checks_all_terms:
+            return await self._count(_select_matches(conditions.all(checked=conditions.terms)), limit)
         if conditions.terms:
             return len(await self.find_codes(selection, limit))
         if conditions.can_use_unclicked_table:  # stale rows are rare, and verifying each row would be slow
