@@ -39,7 +39,7 @@ async def test_each_row_has_its_own_choice(browser: httpx.AsyncClient, links: Li
     page = await check(browser, THREE_CONFLICTS)
     page = await send(browser, choose(page, "create", choose(page, "update", row="2"), row="5"), update="")
     result = text_of(await browser.get(page.headers["Location"]))
-    assert "4 links created 1 link was updated. Review or undo the change 1 row was skipped," in result
+    assert "4 links created 1 link was updated. Review or undo the change 1 row was skipped because its link" in result
     assert await codes_with_new_target(links) == {"ant", "bee-2", "dog", "eel", "fox"}
 
 

@@ -94,7 +94,14 @@ async def test_nothing_is_created_while_a_row_needs_attention(
 
 async def test_a_corrected_error_needs_no_second_step(browser: httpx.AsyncClient) -> None:
     page = await check(browser, f"{TABLE}\nno address,fox")
+    assert "<h1>Check the import</h1>" in page.text and "will be created" not in page.text
     assert "2 links created" in text_of(await update(browser, page, corrected(page, "no address", NEW)))
+
+
+async def test_a_correction_that_repeats_a_row_is_shown_first(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, f"{TABLE}\n{NEW}/other,\nno address,")
+    page = await update(browser, page, corrected(page, "no address", f"{NEW}/other"))
+    assert NOT_FINISHED in text_of(page) and "This row repeats an earlier row" in text_of(page)
 
 
 async def test_each_updated_link_leads_to_its_history(browser: httpx.AsyncClient) -> None:

@@ -25,7 +25,7 @@ def is_same_origin(request: Request, public_url: PublicUrl) -> bool:
 
 
 def without_results(url: str) -> str:
-    """Remove the query parameters that confirm an action, and the fragment. Other URLs are returned unchanged."""
+    """Remove the query parameters that confirm an action. If there are any, also remove the fragment."""
     path, _, query = url.partition("#")[0].partition("?")
     parts = query.split("&")
     kept = [part for part in parts if unquote(part.partition("=")[0]) not in _RESULT_PARAMETERS]

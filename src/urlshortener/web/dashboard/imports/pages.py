@@ -17,7 +17,7 @@ from urlshortener.web.dashboard.forms import read_parts
 from urlshortener.web.dashboard.imports.choices import Choices
 from urlshortener.web.dashboard.imports.columns import COLUMNS
 from urlshortener.web.dashboard.imports.importer import Findings, Importer, errors_to_correct, existing_codes
-from urlshortener.web.dashboard.imports.preview import show_preview
+from urlshortener.web.dashboard.imports.preview import find_repeated_without_code, show_preview
 from urlshortener.web.dashboard.imports.result_page import result_url
 from urlshortener.web.dashboard.imports.spellings import apply_replacements
 from urlshortener.web.dashboard.imports.state import ImportState
@@ -166,7 +166,8 @@ async def _update_links(
     try:
         errors = await importer.check(table)  # a row whose target was saved has no conflict any more
         findings, kept = await importer.inspect(table, state, errors), choices.kept_positions(table)
-        needs_attention = updated.conflicts or findings.duplicates or findings.updates.keys() - kept
+        has_duplicates = findings.duplicates or find_repeated_without_code(table, findings)
+        needs_attention = updated.conflicts or has_duplicates or findings.updates.keys() - kept
         if then_create and state.is_last_part(table) and not needs_attention:
             errors = await importer.create(table, state, kept, only_valid=False)
             if not errors_to_correct(errors, kept):

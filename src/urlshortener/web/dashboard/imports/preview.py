@@ -54,7 +54,7 @@ async def show_preview(
     hidden_choices = choices.form_fields(table) if problem else {}  # conflicts cannot be found during an outage
     not_new = {*findings.existing, *retargeted, *conflict_rows, *hidden_choices}
     errors = {each: text for each, text in findings.errors.messages.items() if each not in not_new}
-    repeated_without_code = _repeated_without_code(table, findings)
+    repeated_without_code = find_repeated_without_code(table, findings)
     has_hidden_errors = any(findings.errors.messages.get(each, {}).keys() - {"code"} for each in not_new)
     needs_attention = (
         has_hidden_errors or findings.duplicates or repeated_without_code or len(findings.updates) > MAX_UPDATES
@@ -113,7 +113,7 @@ def _unchanged_rows(findings: Findings) -> Set[int]:
     return {position for position, code in findings.existing.items() if uses[code] == 1} - findings.updates.keys()
 
 
-def _repeated_without_code(table: LinkTable, findings: Findings) -> Sequence[int]:
+def find_repeated_without_code(table: LinkTable, findings: Findings) -> Sequence[int]:
     """Return the positions of repeated rows that would get a second link, unless they have another message."""
     return sorted(table.repeated_rows.keys() - {*table.copies, *findings.errors.messages, *findings.duplicates})
 

@@ -37,6 +37,7 @@ _MAX_COPIED_ROWS = 5_000  # including empty ones
 _MAX_NAMED_ROWS = 10
 _MAX_EXISTING_LENGTH = 1_000  # by default, nginx rejects a response with more than 4 kB of headers
 _NO_LINKS = Message("These links were created more than 30 days ago, or have been deleted.")
+_NO_RESULT = Message("This import created no links, or they are more than 30 days old, or they have been deleted.")
 
 
 def result_url(
@@ -79,7 +80,7 @@ class ImportResultPage:
         state = _read_state(request)
         total = await self._links.count_created(principal, state.key_prefix)
         if not total and not state.existing:
-            raise NotFound(_NO_LINKS)
+            raise NotFound(_NO_RESULT)
         origin = self._public_url.of(request.scope)
         if "csv" in request.query_params:
             clicks = ExportedClicks(self._links, self._analytics)
@@ -184,7 +185,7 @@ class ImportResultPage:
 
 
 def _read_state(request: Request) -> ImportState:
-    """Read the id from the path, and the counts from the query, which another site cannot forge."""
+    """Read the id from the path. The counts come from the query, because `without_results` removes forged ones."""
     import_id = ImportState.parse(request.path_params["id"]).id
     return replace(ImportState.parse(request.query_params.get("counts", import_id)), id=import_id)
 
