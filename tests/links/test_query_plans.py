@@ -116,6 +116,26 @@ async def _update(database: Database, condition: sa.ColumnElement[bool], **value
     await database.long_transaction(lambda connection: connection.execute(statement))
 
 
+async def _rotate_keys(database: Database, count: int) -> LinkFilter:
+    """Create the keys `0`, `1` and so on, each replacing the previous one. Return the filter for all their links."""
+    keys, replaced = ApiKeys(database, lambda: NOW), None
+    for number in range(count):
+        replaced = (await keys.create(ADMIN, str(number), Role.EDITOR, replaces=replaced))[0].id
+    return replace(_FIRST_SPACE, created_by=f"key {count - 1}", with_earlier_keys=True)
+
+
+async def _statements_to_find_giraffes(database: RecordingDatabase, all_keys: LinkFilter, newest: int) -> int:
+    """Check the page and the total for the tag and for the text `giraffe`. Return the higher number of statements."""
+    store, counts = SqlLinkRepository(database), []
+    for selection in (replace(all_keys, tag="giraffe"), replace(all_keys, text="giraffe")):
+        database.count_statements()
+        page = await store.page(9, None, selection)
+        assert [link.code for link in page.links] == [f"code{newest - step}" for step in range(9)]
+        assert await store.count(selection, 1_000) == 90
+        counts.append(database.count_statements())
+    return max(counts)
+
+
 async def _analysing_postgresql(connection: AsyncConnection) -> None:
     if connection.dialect.name == "postgresql":  # as autovacuum does; SQLite has no statistics in production either
         await connection.execute(sa.text("ANALYZE"))
@@ -222,8 +242,7 @@ async def test_postgresql_does_not_compute_trigrams_during_a_search(database: Re
 
 
 async def test_the_links_of_a_tag_are_read_in_the_order_of_their_clicks(database: RecordingDatabase) -> None:
-    tag_links = sa.update(links).where(links.c.id < UUID(int=3_000)).values(tags=["old"])
-    await database.long_transaction(lambda connection: connection.execute(tag_links))
+    await _update(database, links.c.id < UUID(int=3_000), tags=["old"])
     await database.long_transaction(_analysing_postgresql)
     for sort, index in ((CLICKS, "link_tags_most"), (LAST_CLICK, "link_tags_latest")):
         page = await SqlLinkRepository(database).page(10, None, replace(_FIRST_SPACE, tag="old"), sort)
@@ -233,8 +252,7 @@ async def test_the_links_of_a_tag_are_read_in_the_order_of_their_clicks(database
 
 
 async def test_the_links_of_a_tag_are_read_in_the_order_of_their_last_change(database: RecordingDatabase) -> None:
-    tag_links = sa.update(links).where(links.c.id < UUID(int=3_000)).values(tags=["old"])
-    await database.long_transaction(lambda connection: connection.execute(tag_links))
+    await _update(database, links.c.id < UUID(int=3_000), tags=["old"])
     await database.long_transaction(_analysing_postgresql)
     after = None
     for first in ("code2999", "code2988"):
@@ -250,8 +268,7 @@ async def test_the_links_of_a_key_and_its_earlier_keys_are_merged_without_sortin
     old, _ = await keys.create(ADMIN, "old", Role.EDITOR)
     await keys.create(ADMIN, "new", Role.EDITOR, replaces=old.id)
     creator = sa.case((links.c.code.like("%3"), "key new"), else_="key old")
-    set_creators = sa.update(links).where(links.c.id < UUID(int=3_000)).values(created_by=creator)
-    await database.long_transaction(lambda connection: connection.execute(set_creators))
+    await _update(database, links.c.id < UUID(int=3_000), created_by=creator)
     await database.long_transaction(_analysing_postgresql)
     store, after = SqlLinkRepository(database), None
     selection = replace(_FIRST_SPACE, created_by="key new", with_earlier_keys=True)
@@ -267,30 +284,18 @@ async def test_the_links_of_a_key_and_its_earlier_keys_are_merged_without_sortin
 
 
 async def test_a_rare_tag_or_text_is_looked_up_once_for_a_key_and_its_earlier_keys(database: RecordingDatabase) -> None:
-    keys, replaced = ApiKeys(database, lambda: NOW), None
-    for digit in range(10):
-        replaced = (await keys.create(ADMIN, str(digit), Role.EDITOR, replaces=replaced))[0].id
+    all_keys = await _rotate_keys(database, 10)
     creator = sa.literal("key ") + sa.func.substr(links.c.code, 8, 1)  # the last digit
     is_changed = links.c.id.between(UUID(int=2_000), UUID(int=2_099))
-    change = sa.update(links).where(is_changed).values(created_by=creator, tags=["giraffe"])
-    await database.long_transaction(lambda connection: connection.execute(change))
-    store, all_keys = SqlLinkRepository(database), replace(_FIRST_SPACE, created_by="key 9", with_earlier_keys=True)
-    for selection in (replace(all_keys, tag="giraffe"), replace(all_keys, text="giraffe")):
-        database.count_statements()
-        page = await store.page(9, None, selection)
-        assert [link.code for link in page.links] == [f"code{2099 - step}" for step in range(9)]
-        assert await store.count(selection, 1_000) == 90
-        assert database.count_statements() < 10
+    await _update(database, is_changed, created_by=creator, tags=["giraffe"])
+    assert await _statements_to_find_giraffes(database, all_keys, newest=2099) < 10
 
 
 async def test_earlier_keys_without_newer_links_need_one_statement_each(database: RecordingDatabase) -> None:
-    keys, replaced = ApiKeys(database, lambda: NOW), None
-    for digit in range(10):
-        replaced = (await keys.create(ADMIN, str(digit), Role.EDITOR, replaces=replaced))[0].id
+    all_keys = await _rotate_keys(database, 10)
     creator = sa.literal("key ") + sa.func.substr(links.c.code, 6, 1)  # the second digit
-    change = sa.update(links).where(links.c.id.between(UUID(int=2_000), UUID(int=2_999))).values(created_by=creator)
-    await database.long_transaction(lambda connection: connection.execute(change))
-    selection = replace(_FIRST_SPACE, created_by="key 9", with_earlier_keys=True, text="example")
+    await _update(database, links.c.id.between(UUID(int=2_000), UUID(int=2_999)), created_by=creator)
+    selection = replace(all_keys, text="example")
     database.count_statements()
     page = await SqlLinkRepository(database).page(9, None, selection)
     assert [link.code for link in page.links] == [f"code{2999 - step}" for step in range(9)]
@@ -299,20 +304,13 @@ async def test_earlier_keys_without_newer_links_need_one_statement_each(database
 
 async def test_a_term_that_only_the_oldest_key_has_used_is_searched_once(database: RecordingDatabase) -> None:
     """The sample has the term and none of the keys, so it suggests checking the links of each key."""
-    keys, replaced = ApiKeys(database, lambda: NOW), None
+    all_keys = await _rotate_keys(database, 6)
     for number in range(6):
-        replaced = (await keys.create(ADMIN, str(number), Role.EDITOR, replaces=replaced))[0].id
         first = 1_000 + 3_000 * number
         is_own = links.c.id.between(UUID(int=first), UUID(int=first + 2_999))
         await _update(database, is_own, created_by=f"key {number}")
     await _update(database, sa.or_(links.c.id < UUID(int=20), links.c.code.like("code10__")), tags=["giraffe"])
-    store, all_keys = SqlLinkRepository(database), replace(_FIRST_SPACE, created_by="key 5", with_earlier_keys=True)
-    for selection in (replace(all_keys, tag="giraffe"), replace(all_keys, text="giraffe")):
-        database.count_statements()
-        page = await store.page(9, None, selection)
-        assert [link.code for link in page.links] == [f"code{1099 - step}" for step in range(9)]
-        assert await store.count(selection, 1_000) == 90
-        assert database.count_statements() < 15
+    assert await _statements_to_find_giraffes(database, all_keys, newest=1099) < 15
 
 
 async def test_old_links_of_several_keys_are_searched_without_checking_newer_links(database: RecordingDatabase) -> None:
@@ -320,8 +318,7 @@ async def test_old_links_of_several_keys_are_searched_without_checking_newer_lin
     old, _ = await keys.create(ADMIN, "old", Role.EDITOR)
     await keys.create(ADMIN, "new", Role.EDITOR, replaces=old.id)
     tags = sa.case((links.c.code.like("%3"), '["giraffe"]'), else_="[]")
-    change = sa.update(links).where(links.c.id < UUID(int=3_000)).values(created_by="key old", tags=tags)
-    await database.long_transaction(lambda connection: connection.execute(change))
+    await _update(database, links.c.id < UUID(int=3_000), created_by="key old", tags=tags)
     selection = replace(_FIRST_SPACE, created_by="key new", with_earlier_keys=True, text="giraffe")
     database.count_statements()
     page = await SqlLinkRepository(database).page(9, None, selection)

@@ -7,7 +7,11 @@ from html.parser import HTMLParser
 
 import httpx
 
+from tests.web.conftest import Links
+from urlshortener.principal import ADMIN
+
 Fields = list[tuple[str, str]]
+OLD, NEW = "https://example.com/old", "https://example.com/new"
 TABLE = "url\tcode\ttitle\ttags\nhttps://example.com/a\tant\tAn ant\tsale, mail\nexample.com/b\t\tA bee\t\n"
 
 
@@ -67,6 +71,10 @@ async def update(browser: httpx.AsyncClient, page: httpx.Response, fields: Field
     [keys] = re.findall('name="update" value="([^"]*)"', page.text)
     response = await send(browser, choose(page, "update", fields), update=keys)
     return await browser.get(response.headers["Location"]) if response.is_redirect else response
+
+
+async def codes_with_new_target(links: Links) -> set[str]:
+    return {link.code for link in (await links.service.list(ADMIN, 10)).links if link.target == NEW}
 
 
 def codes_in(page: httpx.Response) -> list[str]:

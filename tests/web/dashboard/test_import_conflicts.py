@@ -6,13 +6,22 @@ import httpx
 import pytest
 
 from tests.web.conftest import Links
-from tests.web.dashboard.imports import TableForm, check, choose, corrected, create, finish, send
+from tests.web.dashboard.imports import (
+    NEW,
+    OLD,
+    TableForm,
+    check,
+    choose,
+    codes_with_new_target,
+    corrected,
+    create,
+    finish,
+    send,
+)
 from tests.web.dashboard.pages import shorten, text_of
 from urlshortener.errors import Unavailable
-from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard.imports import preview
 
-OLD, NEW = "https://example.com/old", "https://example.com/new"
 ONE_CONFLICT = f"url,code\n{NEW},ant\n{NEW},dog\n{NEW},eel"
 THREE_CONFLICTS = f"{ONE_CONFLICT}\n{NEW},bee\n{NEW},cat\n{NEW},fox"
 
@@ -21,10 +30,6 @@ THREE_CONFLICTS = f"{ONE_CONFLICT}\n{NEW},bee\n{NEW},cat\n{NEW},fox"
 async def existing_links(browser: httpx.AsyncClient) -> None:
     for code in ("ant", "bee", "cat"):
         await shorten(browser, OLD, code=code)
-
-
-async def codes_with_new_target(links: Links) -> set[str]:
-    return {link.code for link in (await links.service.list(ADMIN, 10)).links if link.target == NEW}
 
 
 async def test_a_conflict_is_not_an_error_and_its_link_is_kept(browser: httpx.AsyncClient, links: Links) -> None:
@@ -41,6 +46,15 @@ async def test_each_row_has_its_own_choice(browser: httpx.AsyncClient, links: Li
     result = text_of(await browser.get(page.headers["Location"]))
     assert "4 links created 1 link was updated. Review or undo the change 1 row was skipped because its link" in result
     assert await codes_with_new_target(links) == {"ant", "bee-2", "dog", "eel", "fox"}
+
+
+async def test_a_second_step_does_not_ask_about_a_kept_link_again(browser: httpx.AsyncClient) -> None:
+    page = await check(browser, f"{ONE_CONFLICT}\n{NEW},bee\n{OLD},")  # the last row is a duplicate
+    page = await send(browser, choose(page, "update", row="2"), update="")
+    assert "/bee stays as it is. Now create the 3 new links." in text_of(page) and "Choose whether" not in page.text
+    assert "Review or undo the change" in page.text
+    result = await browser.get((await send(browser, TableForm(page.text).fields)).headers["Location"])
+    assert "2 links already existed. If you updated any of them, the changes are saved." in text_of(result)
 
 
 async def test_enter_saves_nothing_if_an_update_is_chosen(browser: httpx.AsyncClient, links: Links) -> None:

@@ -8,7 +8,17 @@ import httpx
 import pytest
 
 from tests.web.conftest import Links
-from tests.web.dashboard.imports import TableForm, check, corrected, create, send, update
+from tests.web.dashboard.imports import (
+    NEW,
+    OLD,
+    TableForm,
+    check,
+    codes_with_new_target,
+    corrected,
+    create,
+    send,
+    update,
+)
 from tests.web.dashboard.pages import shorten, text_of
 from tests.web.dashboard.undo import NO_HOSTS
 from urlshortener.errors import Unavailable
@@ -17,7 +27,6 @@ from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard.imports import preview, result_page, updates
 from urlshortener.web.dashboard.imports.importer import Importer
 
-OLD, NEW = "https://example.com/old", "https://example.com/new"
 TABLE = f"url,code\n{NEW},ant\n{NEW},dog\n{NEW},bee\n{OLD},cat"
 NOT_FINISHED = "The import is not finished yet."
 
@@ -26,10 +35,6 @@ NOT_FINISHED = "The import is not finished yet."
 async def existing_links(browser: httpx.AsyncClient) -> None:
     for code in ("ant", "bee", "cat"):
         await shorten(browser, OLD, code=code)
-
-
-async def codes_with_new_target(links: Links) -> set[str]:
-    return {link.code for link in (await links.service.list(ADMIN, 10)).links if link.target == NEW}
 
 
 def copied_codes(page: httpx.Response) -> list[str]:
@@ -118,6 +123,7 @@ async def test_a_duplicate_of_a_new_target_is_shown_first(browser: httpx.AsyncCl
 async def test_one_step_is_not_promised_if_an_updated_row_has_an_invalid_cell(browser: httpx.AsyncClient) -> None:
     page = await check(browser, f"url,code,expires_at\n{NEW},ant,soon\n{NEW},bee,\n{NEW},dog,")
     assert "<h1>Update 2 existing links</h1>" in page.text
+    assert "After the update, you can create the new link." in text_of(page)
 
 
 async def test_the_last_of_several_updates_also_creates(browser: httpx.AsyncClient, links: Links) -> None:
