@@ -9,6 +9,7 @@ from urllib.parse import quote_from_bytes, unquote_to_bytes
 
 import ada_url
 
+from urlshortener.links.link import Destination
 from urlshortener.links.target_url import MAX_TARGET_BYTES
 
 QR_PARAMETER = b"qr"
@@ -17,6 +18,18 @@ QR_PARAMETER = b"qr"
 # All printable ASCII characters except those that browsers escape in queries: space, " # ' < and >.
 _SAFE_IN_QUERY = "!$%&()*+,-./:;=?@[\\]^_`{|}~"
 _HAS_HOST = re.compile(rb"[^:]+://[^/?#]")
+
+
+def forwarded_target(link: Destination, path: bytes, query: bytes) -> bytes:
+    """Return the target with an absolute path, and with as much of an escaped query as the link passes on."""
+    location = link.target.encode("ascii")
+    if path:
+        location = append_path(location, path)
+    if query and link.appends_query:
+        location = append_query(location, query)
+    if query and link.options and link.options.merges_query:
+        location = merge_query(location, query)
+    return location
 
 
 def without_qr_parameter(query: bytes) -> tuple[bytes, bool]:

@@ -21,7 +21,11 @@ from urlshortener.events.visitor import Visitors
 from urlshortener.link_key import fold_case
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.codes import codes_in_path, split_path
-from urlshortener.links.forwarding import append_path, append_query, escape_query, merge_query, without_qr_parameter
+from urlshortener.links.forwarding import (
+    escape_query,
+    forwarded_target,
+    without_qr_parameter,
+)
 from urlshortener.links.link import Destination, RedirectOptions
 from urlshortener.links.resolver import LinkResolver
 from urlshortener.telemetry import FOUND_IN, REDIRECTS, SPECULATIVE_REQUESTS, current_span, spool_span
@@ -209,14 +213,7 @@ def _location(link: Destination, query: bytes, path: bytes, at: datetime, blocke
         raise NotStarted("This link does not work yet.")
     if has_expired:
         return (options.expired_url or "").encode("ascii")
-    location = link.target.encode("ascii")
-    if path:
-        location = append_path(location, path)
-    if query and link.appends_query:
-        location = append_query(location, query)
-    if query and options.merges_query:
-        location = merge_query(location, query)
-    return location
+    return forwarded_target(link, path, query)
 
 
 def unknown_link() -> NotFound:
