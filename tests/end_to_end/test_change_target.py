@@ -1,10 +1,11 @@
-"""The form that gives many links a new target, in a real browser (Chromium)."""
+"""The forms that change where links lead, in a real browser (Chromium)."""
 
+import httpx
 from playwright.sync_api import Browser, expect
 
-from tests.end_to_end.browser import new_page, sign_in
+from tests.end_to_end.browser import check_accessibility, new_page, pages_of, sign_in
 from tests.end_to_end.client import create_link
-from tests.end_to_end.systems import System
+from tests.end_to_end.systems import WITH_KEY, System
 
 
 def test_a_prefilled_target_does_not_count_as_unsaved_input(chromium: Browser, system: System) -> None:
@@ -16,3 +17,48 @@ def test_a_prefilled_target_does_not_count_as_unsaved_input(chromium: Browser, s
         expect(page.get_by_label("New target")).to_have_value("https://old.example/")
         page.get_by_role("link", name="Cancel").click()  # Playwright would dismiss a confirmation
         expect(page.get_by_label("New target")).to_be_hidden()
+
+
+def test_the_preview_follows_the_checkbox_for_the_host(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://old.example/guide?page=2")
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_label(f"Select {code}").check()
+        page.get_by_role("button", name="Change target").click()
+        page.get_by_label("New target").fill("new.example")
+        page.keyboard.press("Enter")
+        expect(page.get_by_text("The paths of the old targets will be removed.")).to_be_visible()
+        page.get_by_label("Change only the host").check()
+        expect(page.get_by_text("https://new.example/guide?page=2")).to_be_visible()
+        page.get_by_role("button", name="Change the target of 1 link").click()
+        expect(page.get_by_text("Changed the target of")).to_be_visible()
+    assert httpx.head(f"{system.shortener}/{code}").headers["Location"] == "https://new.example/guide?page=2"
+
+
+def test_the_checkbox_for_the_campaign_appears_with_a_target_after_expiry(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://example.com/event?utm_source=flyer")
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
+        page.get_by_text("Start and expiry dates").click()
+        checkbox = page.get_by_label("Keep the UTM parameters after expiry")
+        expect(checkbox).to_be_hidden()
+        page.get_by_label("Target after expiry").fill("example.com/video")
+        expect(checkbox).to_be_visible()
+        check_accessibility(page)
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_text("Saved.")).to_be_visible()
+    link = httpx.get(f"{system.shortener}/api/v1/urls/{code}", headers=WITH_KEY).json()
+    assert link["expired_url"] == "https://example.com/video?utm_source=flyer"
+
+
+def test_the_example_follows_the_choice_for_parameters_without_scripts(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://example.com/repo?ref=short")
+    with new_page(chromium, java_script_enabled=False) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
+        page.get_by_text("Pass on parameters and subpages").click()
+        for choice, query in (("merge", "?ref=short&via=ad"), ("never", "?ref=short")):
+            page.get_by_label("Parameters added to the short link").select_option(choice)
+            shown = page.locator("#forward_query-hint").inner_text().strip()
+            assert shown.partition(code)[2] == f"?ref=other&via=ad then leads to https://example.com/repo{query}"

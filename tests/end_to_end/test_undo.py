@@ -134,3 +134,21 @@ def test_an_admin_undoes_one_bulk_change_and_keeps_a_later_one(chromium: Browser
         expect(page.get_by_text("Undid the changes to 60 links.")).to_be_visible(timeout=30_000)
         check_accessibility(page)
     assert [code for code in (*codes, later) if not is_enabled(system, code)] == [later]
+
+
+@pytest.mark.parametrize("look", LOOKS)
+def test_a_repaired_link_is_enabled_in_the_result(chromium: Browser, system: System, look: str) -> None:
+    code = create_link(system)
+    url = f"{system.shortener}/api/v1/urls/{code}"
+    httpx.patch(url, json={"enabled": False}, headers=WITH_KEY, timeout=5).raise_for_status()
+    query = urlencode({"name": "admin", "since": datetime.now(UTC).isoformat()})
+    httpx.patch(url, json={"url": "https://wrong.example/"}, headers=WITH_KEY, timeout=5).raise_for_status()
+    with new_page(chromium, **LOOKS[look]) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/activity/undo?{query}")
+        page.get_by_role("button", name="Undo your changes").click()
+        page.get_by_label(f"Select {code}").check()
+        check_accessibility(page)
+        page.get_by_role("button", name="Enable the selected links").click()
+        expect(page.get_by_text("Enabled 1 link.")).to_be_visible()
+        assert is_enabled(system, code)

@@ -1,7 +1,7 @@
 """A change of many links."""
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -10,8 +10,8 @@ from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.link import UNCHANGED, Link, Unchanged
 from urlshortener.links.selection import PageCursor
 from urlshortener.links.tags import MAX_TAGS
-from urlshortener.links.target_url import DEFAULT_SCHEMES, MAX_TARGET_BYTES, normalise_url
-from urlshortener.links.url_parameters import copy_query_and_fragment, copy_utm_parameters
+from urlshortener.links.target_url import MAX_TARGET_BYTES, is_http, normalise_url
+from urlshortener.links.url_parameters import copy_query_and_fragment, copy_utm_parameters, split_origin
 from urlshortener.messages import Message
 
 MAX_CHANGED_LINKS = 1_000  # in one transaction
@@ -26,9 +26,11 @@ class BulkChange:
 
     target: str | Unchanged = UNCHANGED  # see `new_target_of`
     keep_parameters: bool = False  # of the old target
+    only_host: bool = False  # whether `target` replaces only the scheme, the host and the port
     enabled: bool | Unchanged = UNCHANGED
     expires_at: datetime | Unchanged | None = UNCHANGED
     expired_url: str | Unchanged | None = UNCHANGED
+    adds_utm_after_expiry: bool = False  # whether each link adds the UTM parameters of its target to `expired_url`
     add_tags: tuple[str, ...] = ()
     remove_tags: tuple[str, ...] = ()
     delete: bool = False
@@ -44,22 +46,23 @@ class BulkChange:
 
         The links of a campaign differ in their UTM parameters, so each link keeps the ones that the new URL does not
         set. With `keep_parameters`, the same applies to its other parameters and its fragment. Only HTTP and HTTPS
-        URLs keep anything.
+        URLs keep anything. With `only_host`, other URLs are not changed.
         """
         if isinstance(self.target, Unchanged):
             return link.target
-        if self.target.partition(":")[0] not in DEFAULT_SCHEMES:
-            return self.target
-        copy = copy_query_and_fragment if self.keep_parameters else copy_utm_parameters
-        try:
-            return normalise_url(copy(link.target, self.target))
-        except InvalidUrl:
-            detail = Message(
-                "The target of %(code)s would be longer than %(max)s bytes. This request changed nothing.",
-                code=link.code,
-                max=MAX_TARGET_BYTES,
+        if self.only_host:
+            return (
+                _with_parts_of(link, self.target, _copy_all_after_host, "url") if is_http(link.target) else link.target
             )
-            raise InvalidBody(detail, "url") from None
+        copy = copy_query_and_fragment if self.keep_parameters else copy_utm_parameters
+        return _with_parts_of(link, self.target, copy, "url")
+
+    def _new_expired_url_of(self, link: Link) -> str | None:
+        if isinstance(self.expired_url, Unchanged):
+            return link.expired_url
+        if self.expired_url and self.adds_utm_after_expiry:
+            return _with_parts_of(link, self.expired_url, copy_utm_parameters, "expired_url")
+        return self.expired_url
 
     def apply(self, link: Link, now: datetime) -> Link:
         """Return the changed link. Raises InvalidBody or InvalidUrl if the result is not valid."""
@@ -84,13 +87,32 @@ class BulkChange:
             target=self.new_target_of(link),
             enabled=link.enabled if isinstance(self.enabled, Unchanged) else self.enabled,
             expires_at=expires_at,
-            expired_url=link.expired_url if isinstance(self.expired_url, Unchanged) else self.expired_url,
+            expired_url=self._new_expired_url_of(link),
             tags=tuple(sorted(tags)),
             deleted_at=now if self.delete else None,  # a deleted link only gets here to be restored
             updated_at=max(link.updated_at, now),
             version=link.version + 1,
         )
         return self.blocked_domains.enforce(link, changed, now) if self.blocked_domains else changed
+
+
+def _with_parts_of(link: Link, url: str, copy: Callable[[str, str], str], field: str) -> str:
+    """Copy parts of the link's target to an HTTP or HTTPS URL. Raises InvalidBody if the result is too long."""
+    if not is_http(url):
+        return url
+    try:
+        return normalise_url(copy(link.target, url))
+    except InvalidUrl:
+        detail = Message(
+            "The target of %(code)s would be longer than %(max)s bytes. This request changed nothing.",
+            code=link.code,
+            max=MAX_TARGET_BYTES,
+        )
+        raise InvalidBody(detail, field) from None
+
+
+def _copy_all_after_host(source: str, url: str) -> str:
+    return split_origin(url)[0] + split_origin(source)[1]
 
 
 @dataclass(frozen=True, slots=True)

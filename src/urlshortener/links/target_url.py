@@ -104,6 +104,11 @@ def normalise_domain(text: str) -> str:
     return host
 
 
+def is_http(url: str) -> bool:
+    """Whether a URL has the scheme HTTP or HTTPS."""
+    return url.lower().startswith(("http:", "https:"))
+
+
 def has_space(text: str) -> bool:
     """Whether a URL, as it was typed, has a space inside it. This is valid, but often a mistake."""
     return len(text.split(maxsplit=1)) > 1

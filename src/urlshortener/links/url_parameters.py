@@ -65,6 +65,20 @@ def copy_utm_parameters(source: str, url: str) -> str:
     return _copy_parameters(source, url, "utm_")
 
 
+def without_copied_utm_parameters(source: str, url: str) -> str | None:
+    """Reverse `copy_utm_parameters`. Return None if `url` lacks a parameter, and so cannot be its result."""
+    own, copied = raw_utm_parameters(url), raw_utm_parameters(source)
+    if copied.keys() - own.keys():
+        return None
+    return replace_parameters(url, [name for name, parts in copied.items() if own[name] == parts], ())
+
+
+def split_origin(url: str) -> tuple[str, str]:
+    """Split a normalised HTTP or HTTPS URL before its path: `https://example.com` and `/page?a=1`."""
+    start = url.index("/", url.index("//") + 2)
+    return url[:start], url[start:]
+
+
 def copy_query_and_fragment(source: str, url: str) -> str:
     """Return `url` with those parameters of `source` that it does not have, and with its fragment if it has none."""
     _, _, fragment = split_at_query(source)

@@ -25,7 +25,8 @@ from urlshortener.links.selection import (
     normalise_search,
 )
 from urlshortener.links.tags import normalise_tag, normalise_tags
-from urlshortener.links.target_url import normalise_domain, normalise_url
+from urlshortener.links.target_url import is_http, normalise_domain, normalise_url
+from urlshortener.links.url_parameters import split_origin
 from urlshortener.messages import Message
 from urlshortener.principal import Principal, is_principal_name
 
@@ -159,6 +160,9 @@ class LinkValidator:
         if not isinstance(expired_url, Unchanged):
             expired_url = self._check_expired_url(expired_url, own_hosts)
         target = change.target if isinstance(change.target, Unchanged) else self._check_url(change.target, own_hosts)
+        # A path would be added again each time that the request is repeated.
+        if change.only_host and not (isinstance(target, str) and is_http(target) and split_origin(target)[1] == "/"):
+            raise InvalidBody(Message("To change only the host, enter it without a path, such as example.com."), "url")
         return dataclasses.replace(
             change,
             target=target,

@@ -316,3 +316,39 @@ async def test_the_preview_warns_that_a_disabled_link_stays_disabled(
     preview = await browser.post("/ui/change?tag=sale", data={"all": "yes", "action": "set_target", "new_target": NEW})
     assert ("do not lead to the new target" in text_of(preview)) == is_disabled
     assert ("/mail disabled" in text_of(preview)) == is_disabled
+
+
+@pytest.mark.parametrize("is_all", [False, True])
+async def test_only_the_host_can_be_changed(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, *, is_all: bool
+) -> None:
+    rests = {"home": "/", "guide": "/docs//a%20b?id=1&&x&id=2#top", "route": "/#/a?b=//c/d"}
+    for code, rest in rests.items():
+        await shorten(browser, f"http://www.old.example:81{rest}", code=code, tags="site")
+    selection: dict[str, str | list[str]] = {"all": "yes"} if is_all else {"code": list(rests)}
+    for _ in range(2):
+        fields = {"action": "set_target", "new_target": "new.example", "only_host": "on", **selection}
+        preview = await change(browser, "/ui/change?tag=site", **fields)
+        assert "will be removed" not in preview.text
+        assert (await confirm(browser, preview, "new.example", only_host="on")).status_code == 303
+        for code, rest in rests.items():
+            assert await location(shortener, code) == f"https://new.example{rest}"
+
+
+@pytest.mark.usefixtures("campaign")
+@pytest.mark.parametrize("url", [NEW, "new.example?a=1", "new.example#top"])
+async def test_a_new_host_must_not_have_a_path(browser: httpx.AsyncClient, url: str) -> None:
+    page = await change(browser, action="set_target", code="mail", new_target=url, only_host="on")
+    assert "enter it without a path" in page.text and 'name="previewed_target"' not in page.text
+
+
+@pytest.mark.usefixtures("campaign")
+async def test_the_preview_warns_if_the_paths_would_be_lost(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient
+) -> None:
+    warning = "The paths of the old targets will be removed."
+    assert warning not in (await change(browser, action="set_target", code="other", new_target=NEW)).text
+    preview = await change(browser, action="set_target", code="other", new_target="new.example")
+    assert warning in preview.text
+    again = await confirm(browser, preview, "new.example", only_host="on")
+    assert "The preview was out of date" in again.text and await location(shortener, "other") == OLD

@@ -7,7 +7,6 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.blocked_domains import submit
 from tests.web.dashboard.pages import ANA, change, follow, found, press, sign_in, text_of
 from tests.web.dashboard.undo import (
     COLLEAGUE,
@@ -36,7 +35,7 @@ async def test_the_result_shows_the_restored_targets_and_leads_to_all_changes(
     for code in codes:
         await links.service.update(INTRUDER, code, Change(EVIL), NO_HOSTS)
     result = await confirm(browser, await preview(browser, since))
-    assert len(re.findall(rf"link\d\d Target: {GOOD}", text_of(result))) == 10
+    assert len(re.findall(rf"link\d\d Target: {GOOD}", text_of(result))) == 12
     assert f"prize disabled Target: {GOOD}" in text_of(result).partition("Disabled links")[2]
     changes = text_of(await browser.get(follow(result, "Show everything that the undo changed")))
     assert changes.count(f"After: {GOOD}") == 12 and "disabled prize" in changes
@@ -256,67 +255,6 @@ async def test_the_preview_says_what_will_happen_to_each_link(
     assert sorted(await found(browser, state="active")) == ["gone", "off"]
     changes = (await links.service.history(ADMIN, "refused", 10)).changes
     assert all(change.fields.get("enabled") != (False, True) for change in changes), "it was enabled for a moment"
-
-
-def still_disabled(result: httpx.Response) -> list[str]:
-    """Return the codes of the links that the result lists as still disabled."""
-    return re.findall(r'href="/ui/links/(\w+)\?tab=history">Check and enable', result.text)
-
-
-async def test_the_result_leads_to_the_history_of_a_repaired_link_that_stays_disabled(
-    browser: httpx.AsyncClient, links: Links, clock: Clock
-) -> None:
-    since = await create(links, clock, "pricing", "active")
-    await links.service.update(INTRUDER, "pricing", Change(EVIL), NO_HOSTS)
-    await links.service.update(INTRUDER, "active", Change(title="Spam"), NO_HOSTS)
-    await submit(browser, domain="evil.example", disable="yes", **{"total:evil.example": "1"})
-    page = await preview(browser, since)
-    assert f"Will be: {GOOD} This link stays disabled." in text_of(page) and page.text.count("stays disabled") == 1
-    result = await confirm(browser, page)
-    assert still_disabled(result) == ["pricing"] and "More links may" not in result.text
-    assert 'name="action" value="enable"' in (await browser.get(follow(result, "Check and enable /pricing"))).text
-
-
-async def test_enabling_is_not_offered_for_links_that_an_undo_has_disabled(
-    browser: httpx.AsyncClient, links: Links, clock: Clock
-) -> None:
-    await create(links, clock, "retired")
-    await change(browser, action="disable", code="retired")
-    earlier = await create(links, clock, "other")
-    await links.service.update(INTRUDER, "retired", Change(title="Spam"), NO_HOSTS)
-    clock.advance(minutes=1)
-    later = clock()
-    await links.service.update(INTRUDER, "retired", Change(enabled=True), NO_HOSTS)
-    await create(links, clock, "prize", by=INTRUDER)
-    for since in (later, earlier):
-        result = await confirm(browser, await preview(browser, since))
-        assert "retired disabled" in text_of(result) and "Still disabled" not in result.text
-
-
-async def test_a_deleted_link_that_the_undo_enables_is_not_said_to_stay_disabled(
-    browser: httpx.AsyncClient, links: Links, clock: Clock
-) -> None:
-    since = await create(links, clock, "cat")
-    await links.service.update(INTRUDER, "cat", Change(enabled=False), NO_HOSTS)
-    await links.service.delete(INTRUDER, "cat")
-    page = await preview(browser, since)
-    assert "stays disabled" not in page.text
-    await confirm(browser, page)
-    assert await found(browser, state="active") == ["cat"]
-
-
-@pytest.mark.parametrize("count", [1, 11])
-async def test_a_long_result_prefers_the_links_that_stay_disabled(
-    browser: httpx.AsyncClient, links: Links, clock: Clock, count: int
-) -> None:
-    codes = [f"link{number:02}" for number in range(12)]
-    since = await create(links, clock, *codes)
-    for code in codes:
-        await links.service.update(INTRUDER, code, Change(EVIL), NO_HOSTS)
-    await change(browser, action="disable", code=codes[:count])
-    result = await confirm(browser, await preview(browser, since))
-    assert len(still_disabled(result)) == min(count, 10)
-    assert ("More links may still be disabled." in result.text) == (count > 10)
 
 
 async def test_the_preview_says_why_it_does_not_list_disabled_new_links(

@@ -14,21 +14,26 @@ import pytest
 
 from tests.analytics.accesses import CHROME
 from tests.web.conftest import RETENTION, Clock, access_event
+from tests.web.dashboard.blocked_domains import submit
 from tests.web.dashboard.pages import change, shorten
+from urlshortener.accounts.api_keys import ApiKeys
+from urlshortener.accounts.people import People
 from urlshortener.analytics.access_record import day_number
 from urlshortener.analytics.calendar import Calendar
 from urlshortener.analytics.day_archive import DayArchive
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links.service import LinkService
+from urlshortener.principal import ADMIN, Role
 from urlshortener.web import csv_export, zip_stream
 from urlshortener.web.csv_export import Rows
 from urlshortener.web.dashboard import full_export
+from urlshortener.web.dashboard.activity import download as activity_download
 from urlshortener.web.zip_stream import Table
 
 
-async def download(browser: httpx.AsyncClient) -> ZipFile:
-    response = await browser.get("/ui/export.zip")
+async def download(browser: httpx.AsyncClient, path: str = "/ui/export.zip") -> ZipFile:
+    response = await browser.get(path)
     assert response.headers["Content-Type"] == "application/zip"
     archive = ZipFile(io.BytesIO(response.content))
     assert archive.testzip() is None
@@ -183,3 +188,26 @@ async def test_a_failed_download_is_not_a_valid_zip_file(clock: Clock) -> None:
     assert received.tell()
     with pytest.raises(BadZipFile):
         ZipFile(received)
+
+
+async def test_the_file_for_an_audit_also_says_who_has_access_and_who_did_what(
+    campaign: httpx.AsyncClient, people: People, clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(activity_download, "_ENTRIES_PER_READ", 2)
+    keys = ApiKeys(people._database, clock)
+    token = await people.invite(ADMIN, "=ana@example.org", Role.VIEWER)
+    old, _ = await keys.create(ADMIN, "old", Role.EDITOR)
+    await keys.revoke(ADMIN, old.id)
+    _, secret = await keys.create(ADMIN, "new", Role.CREATOR)
+    await submit(campaign, domain="evil.example")
+    usual, audit = await download(campaign), await download(campaign, "/ui/audit.zip")
+    added = {"activity.csv", "api-keys.csv", "blocked-domains.csv", "people.csv"}
+    assert {*audit.namelist()} ^ {*usual.namelist()} == added
+    assert all(name in audit.read("README.txt").decode() for name in added)
+    assert audit.read("activity.csv") == (await campaign.get("/ui/activity.csv")).content
+    assert rows_of(audit, "people.csv") == [{"email": "'=ana@example.org", "role": "viewer", "has_password": "false"}]
+    listed = [(key["name"], key["role"], bool(key["revoked_at"])) for key in rows_of(audit, "api-keys.csv")]
+    assert listed == [("new", "creator", False), ("old", "editor", True)]
+    assert [row["domain"] for row in rows_of(audit, "blocked-domains.csv")] == ["evil.example"]
+    content = b"".join(map(audit.read, audit.namelist())).decode()
+    assert secret not in content and token not in content

@@ -377,3 +377,9 @@ async def test_tens_of_thousands_of_tags_are_read_in_linear_time(browser: httpx.
     form = {"url": "example.com", "tags": "a," * 30_000, "shown_tags": "b, " * 24_000}
     assert (await browser.post("/ui", data=form)).status_code == 303
     assert time.process_time() - start < 3  # with quadratic time, it took 5.5 s
+
+
+async def test_a_free_name_is_suggested_for_a_reserved_one(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/", code="docs-2")
+    page = await shorten(browser, "https://example.com/", code="Docs")
+    assert "/Docs is reserved for the service. Choose another name. Create /Docs-3" in text_of(page)

@@ -1,5 +1,6 @@
 """The settings on the page of a link."""
 
+import html
 import re
 from datetime import UTC, datetime, timedelta
 
@@ -176,3 +177,18 @@ async def test_a_link_with_subpages_says_if_it_passes_on_parameters(
 ) -> None:
     await shorten(browser, f"https://example.com/docs{query}", code="manual", forward_path="on")
     assert ("Passes query parameters on" in (await browser.get("/ui/links/manual")).text) == is_passed_on
+
+
+@pytest.mark.parametrize("target", ["", "/repo?ref=short&a=1#top", "/repo/#a?b"])
+@pytest.mark.parametrize("choice", ["if_none", "merge", "never"])
+async def test_the_examples_for_forwarding_are_what_visitors_get(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, target: str, choice: str
+) -> None:
+    await shorten(browser, f"https://example.com{target}", code="cat")
+    page = (await browser.get("/ui/links/cat?tab=settings")).text
+    pattern = rf'(?:data-example="{choice}"|id="forward_path-hint")>\S+(/cat\S+) then leads to ([^<]+)'
+    examples = re.findall(pattern, html.unescape(page))
+    await save(browser, "cat", forward_query=choice, forward_path="on")
+    assert len(examples) == 2
+    for path, url in examples:
+        assert (await shortener.get(path)).headers["Location"] == url

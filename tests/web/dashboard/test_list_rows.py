@@ -80,7 +80,10 @@ async def test_links_to_a_blocked_domain_are_marked(browser: httpx.AsyncClient, 
     await shorten(browser, "https://example.com/", code="never")
     links.blocked_domains.in_file = frozenset({"evil.example"})
     text = text_of(await browser.get("/ui"))
-    assert set(re.findall(r"(now|later|never) (?:until Jan 15, 2030 )?blocked domain", text)) == {"later", "now"}
+    assert set(re.findall(r"(now|later|never) (?:until Jan 15, 2030, then another target )?blocked domain", text)) == {
+        "later",
+        "now",
+    }
     assert "Target after expiry: https://evil.example/x" in text
     assert text.count("blocked domain, link still enabled") == 2
     await change(browser, action="disable", code="now")

@@ -31,6 +31,8 @@ REQUESTS = [
     ("POST", "/ui/import", Role.EDITOR),
     ("POST", "/ui/import/0123456789abcdef", Role.EDITOR),
     ("GET", "/ui/export.zip", Role.EDITOR),
+    ("GET", "/ui/audit.zip", Role.ADMIN),
+    ("POST", "/ui/activity/undo/enable", Role.ADMIN),
     ("GET", "/ui/blocked-domains", Role.ADMIN),
     ("POST", "/ui/blocked-domains", Role.ADMIN),
     ("GET", "/ui/keys", Role.ADMIN),

@@ -3,6 +3,7 @@
 HOME = "/ui"
 DOWNLOAD = f"{HOME}/links.csv"
 FULL_EXPORT = f"{HOME}/export.zip"
+AUDIT_EXPORT = f"{HOME}/audit.zip"
 QR_CODES = f"{HOME}/qr-codes"
 KEYS = f"{HOME}/keys"
 PEOPLE = f"{HOME}/people"

@@ -18,6 +18,8 @@ from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import EXPORTED_COLUMNS
 from urlshortener.web.csv_export import LINKS_PER_PAGE, Rows, StreamedDownload, link_rows, read_with_retries
+from urlshortener.web.dashboard.audit_tables import README as AUDIT_README
+from urlshortener.web.dashboard.audit_tables import AuditTables
 from urlshortener.web.dashboard.link_counts import click_totals
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.zip_stream import MAX_ROWS, Table, zip_stream
@@ -44,7 +46,7 @@ breakdowns.csv       The clicks of each link by source, country, city, browser, 
 - The files are written one after another, so a later one can include more of today's clicks. If a link is deleted
   during the download, it may be missing. If it is restored, it may be in both links.csv and deleted-links.csv.
 - A table with more than {max_rows:,} rows continues in additional files, such as breakdowns-2.csv.
-- This is not a backup: it has no history, people or API keys, and clicks cannot be imported.
+- This is not a backup: only the active links can be imported, without their clicks and history.
 """
 
 _Records = Sequence[tuple[int, DayRecord]]  # (day, record) pairs of one link
@@ -53,13 +55,25 @@ _Records = Sequence[tuple[int, DayRecord]]  # (day, record) pairs of one link
 class FullExport:
     """Downloads all links with their clicks and breakdowns."""
 
-    def __init__(self, links: LinkService, analytics: AnalyticsService, public_url: PublicUrl) -> None:
+    def __init__(
+        self, links: LinkService, analytics: AnalyticsService, audit: AuditTables, public_url: PublicUrl
+    ) -> None:
         self._links = links
         self._analytics = analytics
+        self._audit = audit
         self._public_url = public_url
 
     async def download(self, request: Request, principal: Principal) -> Response:
         """Send the ZIP file. If a database stays unavailable, the download fails."""
+        return await self._send(request, principal, "links-and-clicks")
+
+    async def download_for_audit(self, request: Request, principal: Principal) -> Response:
+        """Like `download`, with all activity, people, API keys and blocked domains. Raises Forbidden."""
+        return await self._send(request, principal, "audit", await self._audit.read(principal), AUDIT_README)
+
+    async def _send(
+        self, request: Request, principal: Principal, name: str, more_tables: Sequence[Table] = (), more_text: str = ""
+    ) -> Response:
         await self._analytics.all_records([ALL_LINKS])  # an error can only be shown before the response begins
         origin, calendar = self._public_url.of(request.scope), self._analytics.calendar
         now = calendar.now().astimezone(calendar.zone)
@@ -73,8 +87,8 @@ class FullExport:
             max_rows=MAX_ROWS,
         )
         tables = _Tables(self._links, self._analytics, principal, origin).in_order()
-        headers = {"Content-Disposition": f'attachment; filename="links-and-clicks_{now:%Y-%m-%d}.zip"'}
-        content = zip_stream({"README.txt": readme}, tables, now)
+        headers = {"Content-Disposition": f'attachment; filename="{name}_{now:%Y-%m-%d}.zip"'}
+        content = zip_stream({"README.txt": readme + more_text}, [*tables, *more_tables], now)
         return StreamedDownload(content, headers=headers, media_type="application/zip")
 
 

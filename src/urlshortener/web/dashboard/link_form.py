@@ -10,7 +10,8 @@ from urlshortener.errors import InvalidBody, InvalidCode, InvalidRequest
 from urlshortener.links.codes import MAX_CUSTOM_LENGTH, check_new_code
 from urlshortener.links.link import Change, Link
 from urlshortener.links.tags import MAX_TAG_LENGTH, normalise_tag, split_tags
-from urlshortener.links.target_url import has_space
+from urlshortener.links.target_url import has_space, is_http
+from urlshortener.links.url_parameters import copy_utm_parameters, raw_utm_parameters, without_copied_utm_parameters
 from urlshortener.links.validation import NewLink
 from urlshortener.messages import Message
 from urlshortener.transfer.times import parse_time
@@ -52,13 +53,14 @@ NEW_LINK_FIELDS = (
     "expires_at",
     "expires_at_time",
     "expired_url",
+    "utm_after_expiry",
     "forward_query",
     "forward_path",
     "reuse",
     *_TAG_CHECKBOXES,
     *PARAMETERS,
 )
-EMPTY_FORM = {"campaign_tag": "on"}
+EMPTY_FORM = {"campaign_tag": "on", "utm_after_expiry": "on"}
 
 
 def with_typed_tag(form: Mapping[str, str]) -> dict[str, str]:
@@ -89,7 +91,7 @@ def read_new_link(form: Mapping[str, str], renamed: Mapping[str, str]) -> NewLin
         note=form.get("note"),
         tags=_tags_of(form, renamed),
         expires_at=read_time(form, "expires_at"),
-        expired_url=with_scheme(form.get("expired_url", "")) or None,
+        expired_url=_with_campaign(with_scheme(form.get("expired_url", "")), target_of(form), form),
         forward_query=form.get("forward_query") or None,
         forward_path=bool(form.get("forward_path")),
         reuse=bool(form.get("reuse")),
@@ -158,7 +160,7 @@ def similar_link_form(link: Link, renamed: Mapping[str, str], zone: tzinfo, now:
     return {
         "url": url,
         **time_fields("expires_at", end, zone),
-        "expired_url": (end and link.expired_url) or "",
+        **_expired_url_fields(link.target, link.expired_url if end else None),
         **_forwarding_fields(link),
         "title": "" if source and _has_word(title, source) else title,
         "note": " ".join((link.note or "").splitlines()),
@@ -179,13 +181,14 @@ def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:
     Only fields that differ from their hidden copy are updated. So saving an outdated page does not undo later changes.
     """
     fields = _settings_fields(link, zone, *split_parameters(link.target))
+    fields |= _expired_url_fields(link.target, link.expired_url)
     return _with_hidden_fields(fields, fields, zone)
 
 
 def restoring_form(link: Link, earlier: Link, zone: tzinfo) -> dict[str, str]:
     """Like `settings_form`, but filled in with earlier values.
 
-    The target is not split into fields, so that it is saved exactly as it was.
+    The URLs are not split into fields, so that they are saved exactly as they were.
     """
     saved = _settings_fields(link, zone, link.target, {})
     return _with_hidden_fields(_settings_fields(earlier, zone, earlier.target, {}), saved, zone)
@@ -206,8 +209,17 @@ def _settings_fields(link: Link, zone: tzinfo, url: str, parameters: Mapping[str
         **time_fields("starts_at", link.starts_at, zone),
         **time_fields("expires_at", link.expires_at, zone),
         "expired_url": link.expired_url or "",
+        "utm_after_expiry": "",
         **_forwarding_fields(link),
     }
+
+
+def _expired_url_fields(target: str, expired_url: str | None) -> dict[str, str]:
+    """If the target after expiry has the UTM parameters of the target, a checkbox stands for them."""
+    url = without_copied_utm_parameters(target, expired_url) if expired_url else ""
+    if url is None:
+        return {"expired_url": expired_url or "", "utm_after_expiry": ""}
+    return {"expired_url": url, "utm_after_expiry": "on"}
 
 
 def _forwarding_fields(link: Link) -> dict[str, str]:
@@ -221,7 +233,6 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
         "tags": lambda _: _merge_tags(form, link.tags),
         "note": lambda text: text.replace("\r\n", "\n"),
         "enabled": bool,
-        "expired_url": lambda text: with_scheme(text) or None,
         "forward_query": str,
         "forward_path": bool,
     }
@@ -233,7 +244,27 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
             values[name] = read_time(form, name)
     if any(_is_edited(form, name) for name in ("url", *PARAMETERS)):
         values["target"] = _read_target(form, link.target)
+    if (expired_url := _read_expired_url(form, link, values.get("target", link.target))) != link.expired_url:
+        values["expired_url"] = expired_url
     return Change(**values)
+
+
+def _read_expired_url(form: Mapping[str, str], link: Link, new_target: str) -> str | None:
+    """Return the target after expiry. If it has the link's UTM parameters, it follows changes to them."""
+    if _is_edited(form, "expired_url"):
+        return _with_campaign(with_scheme(form.get("expired_url", "")), new_target, form)
+    saved = _expired_url_fields(link.target, link.expired_url)  # the form may be outdated
+    follows_target = saved["utm_after_expiry"] and form.get("utm_after_expiry")
+    has_new_campaign = raw_utm_parameters(new_target) != raw_utm_parameters(link.target)
+    if _is_edited(form, "utm_after_expiry") or (follows_target and has_new_campaign):
+        return _with_campaign(saved["expired_url"], new_target, form)
+    return link.expired_url
+
+
+def _with_campaign(expired_url: str, target: str, form: Mapping[str, str]) -> str | None:
+    """Add the UTM parameters of the target to an HTTP or HTTPS URL, if the form asks for it."""
+    is_wanted = form.get("utm_after_expiry") and is_http(expired_url)
+    return copy_utm_parameters(target, expired_url) if is_wanted else expired_url or None
 
 
 def _merge_tags(form: Mapping[str, str], current: Collection[str]) -> list[str]:

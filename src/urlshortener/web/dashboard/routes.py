@@ -25,6 +25,7 @@ from urlshortener.web.dashboard import (
     ACCOUNT,
     ACTIVITY,
     ALL_CLICKS,
+    AUDIT_EXPORT,
     BLOCKED_DOMAINS,
     BRANDING,
     COMPARE,
@@ -48,7 +49,8 @@ from urlshortener.web.dashboard.accounts.proxy_auth import ProxyAuth
 from urlshortener.web.dashboard.accounts.sign_in import SignIn
 from urlshortener.web.dashboard.activity.page import ActivityPage
 from urlshortener.web.dashboard.activity.row_undo import UNDO_ROW, RowUndo
-from urlshortener.web.dashboard.activity.undo_page import SKIP, UndoPage
+from urlshortener.web.dashboard.activity.undo_page import ENABLE, SKIP, UndoPage
+from urlshortener.web.dashboard.audit_tables import AuditTables
 from urlshortener.web.dashboard.blocked_domains_page import BlockedDomainsPage
 from urlshortener.web.dashboard.branding_page import BrandingPage
 from urlshortener.web.dashboard.clicks.comparison_page import ComparisonPage
@@ -108,6 +110,7 @@ def dashboard_routes(
     blocked = BlockedDomainsPage(
         blocked_domains, links, analytics, public_url, now, disable_links=changes.disable_domain
     )
+    export = FullExport(links, analytics, AuditTables(activity, people, api_keys, blocked_domains), public_url)
     routes = [
         language_route(sign_in),
         *sign_in.routes(),
@@ -120,7 +123,8 @@ def dashboard_routes(
         sign_in.protect(TAGS, groups.show_tags),
         sign_in.protect(TAGS + "/{tag:path}", groups.show_tag),
         sign_in.protect(DOWNLOAD, lists.download),
-        sign_in.protect(FULL_EXPORT, FullExport(links, analytics, public_url).download, role=Role.EDITOR),
+        sign_in.protect(FULL_EXPORT, export.download, role=Role.EDITOR),
+        sign_in.protect(AUDIT_EXPORT, export.download_for_audit, role=Role.ADMIN),
         sign_in.protect(QR_CODES, lists.show_qr_codes),
         sign_in.protect("/ui/change", changes.show_list),
         sign_in.protect("/ui/change", changes.change, "POST", Role.EDITOR),
@@ -136,6 +140,7 @@ def dashboard_routes(
         sign_in.protect(UNDO, undo.show, role=Role.ADMIN),
         sign_in.protect(UNDO, undo.submit, "POST", Role.ADMIN),
         sign_in.protect(SKIP, undo.toggle_skipped, "POST", Role.ADMIN),
+        sign_in.protect(ENABLE, undo.enable, "POST", Role.ADMIN),
         sign_in.protect(BRANDING, branding.show, role=Role.ADMIN),
         sign_in.protect(BRANDING, branding.submit, "POST", Role.ADMIN),
         sign_in.protect(f"{BRANDING}/default", branding.restore_default, "POST", Role.ADMIN),

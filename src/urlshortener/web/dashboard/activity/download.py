@@ -1,6 +1,7 @@
 """Sends the entries of the page "Activity" as a CSV file, for example for an audit."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from functools import partial
 
 from starlette.responses import Response
 
@@ -11,9 +12,10 @@ from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 from urlshortener.transfer.formulas import escape_formula
 from urlshortener.transfer.spreadsheet import format_cell, format_rows
-from urlshortener.web.csv_export import stream_csv
+from urlshortener.web.csv_export import Rows, read_with_retries, stream_csv
 from urlshortener.web.dashboard.activity.rows import AccountEntry, Entry, ReadEntries
 from urlshortener.web.dashboard.clicks.downloads import csv_headers
+from urlshortener.web.zip_stream import Table
 
 _COLUMNS = "time", "by", "action", "subject", "field", "old_value", "new_value"
 _ENTRIES_PER_READ = 100  # an entry can need 100 kB
@@ -28,13 +30,34 @@ async def download_activity(links: LinkService, principal: Principal, read: Read
     """
 
     async def read_part(before: ChangeCursor | None) -> tuple[str, ChangeCursor | None]:
-        """Return the rows of some entries, and the cursor of the next ones."""
-        entries = await read(_ENTRIES_PER_READ, before)
-        created = [entry.code for entry in entries if isinstance(entry, ActivityEntry) and not entry.change.fields]
-        urls = await _original_urls(links, principal, created)
-        return _format(entries, urls), entries[-1].cursor if len(entries) == _ENTRIES_PER_READ else None
+        rows, cursor = await _read_rows(links, principal, read, before)
+        return format_rows(rows), cursor
 
     return await stream_csv(_COLUMNS, read_part, csv_headers(["activity", name]))
+
+
+def activity_table(links: LinkService, principal: Principal, read: ReadEntries) -> Table:
+    """Like `download_activity`, for a ZIP file."""
+
+    async def batches() -> AsyncIterator[Rows]:
+        before = None
+        while True:
+            rows, before = await read_with_retries(partial(_read_rows, links, principal, read, before))
+            yield rows
+            if before is None:
+                return
+
+    return Table("activity", _COLUMNS, batches())
+
+
+async def _read_rows(
+    links: LinkService, principal: Principal, read: ReadEntries, before: ChangeCursor | None
+) -> tuple[Rows, ChangeCursor | None]:
+    """Return the rows of some entries, and the cursor of the next ones."""
+    entries = await read(_ENTRIES_PER_READ, before)
+    created = [entry.code for entry in entries if isinstance(entry, ActivityEntry) and not entry.change.fields]
+    urls = await _original_urls(links, principal, created)
+    return _rows_of(entries, urls), entries[-1].cursor if len(entries) == _ENTRIES_PER_READ else None
 
 
 async def _original_urls(links: LinkService, principal: Principal, codes: Sequence[str]) -> Mapping[str, _Urls]:
@@ -55,13 +78,13 @@ def _urls_before(link: Link, changes: Sequence[LinkChange]) -> _Urls:
     return urls
 
 
-def _format(entries: Sequence[Entry], original_urls: Mapping[str, _Urls]) -> str:
+def _rows_of(entries: Sequence[Entry], original_urls: Mapping[str, _Urls]) -> Rows:
     rows = (
         (entry.change.changed_at, entry.change.changed_by, *row)
         for entry in entries
         for row in _details(entry, original_urls)
     )
-    return format_rows([escape_formula(format_cell(value)) for value in row] for row in rows)
+    return [[escape_formula(format_cell(value)) for value in row] for row in rows]
 
 
 def _details(entry: Entry, original_urls: Mapping[str, _Urls]) -> Iterator[tuple[object, ...]]:

@@ -24,7 +24,7 @@ from urlshortener.links.service import LinkService
 from urlshortener.principal import KEY_NAME_PREFIX, Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity.cursor import format_change_cursor, parse_change_cursor
-from urlshortener.web.dashboard.activity.download import download_activity
+from urlshortener.web.dashboard.activity.download import activity_table, download_activity
 from urlshortener.web.dashboard.activity.row_undo import UNDO_ROW, read_result
 from urlshortener.web.dashboard.activity.rows import AccountEntry, ActivityRows, Entry, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
@@ -34,6 +34,7 @@ from urlshortener.web.dashboard.links.list_view import ListView, code_or_text
 from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
 from urlshortener.web.dashboard.same_origin import is_same_origin
 from urlshortener.web.public_url import PublicUrl
+from urlshortener.web.zip_stream import Table
 
 _MAX_NAME_LENGTH = 320
 _MAX_SUGGESTED_NAMES = 100
@@ -136,6 +137,10 @@ class ActivityPage:
         view = _View.read(request)
         read = partial(self._read_entries, principal, ActivityFilter(view.name or None, code=view.code or None))
         return await download_activity(self._links, principal, read, view.name or view.code)
+
+    def as_table(self, principal: Principal) -> Table:
+        """Return all activity, for a ZIP file."""
+        return activity_table(self._links, principal, partial(self._read_entries, principal, ActivityFilter(None)))
 
     async def _find(self, request: Request, principal: Principal, view: _View) -> tuple[_View, ActivityRows]:
         """Return the view with the full name, and its rows. The name of a key may be typed without its prefix."""

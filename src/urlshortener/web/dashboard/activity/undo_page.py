@@ -5,18 +5,17 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from enum import Enum
+from functools import partial
 from urllib.parse import quote, urlencode, urlsplit
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from urlshortener.accounts.credentials import CredentialFinder
-from urlshortener.errors import InvalidParameter
+from urlshortener.errors import InvalidBody, InvalidParameter
 from urlshortener.link_key import is_link_key
 from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX, BulkUndo, UndoPlan, UndoScope, UndoStep
-from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
-from urlshortener.links.link import Link
-from urlshortener.links.reversal import SEARCHED_CHANGES
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -24,6 +23,7 @@ from urlshortener.transfer.times import parse_time
 from urlshortener.web.dashboard import UNDO
 from urlshortener.web.dashboard.activity.cursor import YEARS, format_change_cursor, parse_change_cursor
 from urlshortener.web.dashboard.activity.page import read_name
+from urlshortener.web.dashboard.activity.still_disabled import enable_unchanged, find_still_disabled
 from urlshortener.web.dashboard.change_descriptions import count_that_fit, describe
 from urlshortener.web.dashboard.forms import COUNT, parse_count, read_fields, read_form
 from urlshortener.web.dashboard.render import (
@@ -37,10 +37,12 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import translate
 
 SKIP = f"{UNDO}/skip"
+ENABLE = f"{UNDO}/enable"
 
 _MAX_SHOWN_PLANS = 20
 _MAX_LISTED_FOR_REVIEW = 20
-_MAX_LISTED_AS_UNDONE = 10
+_MAX_LISTED_AS_UNDONE = 20
+_MAX_LISTED_AS_DISABLED = 10
 _MAX_SKIPPED = 20
 _CODE_SEPARATOR = "#"  # no code contains it
 _MAX_PAUSE = timedelta(minutes=2)  # a longer one ends a burst of actions
@@ -77,7 +79,7 @@ class _Progress:
         disabled, undone, incomplete = (parse_count(values.get(n, "0")) for n in ("disabled", "undone", "incomplete"))
         review = [code for name, code in fields if name == "review"][:_MAX_LISTED_FOR_REVIEW]
         examples = [code for name, code in fields if name == "example"][:_MAX_LISTED_AS_UNDONE]
-        disabled_examples = [code for name, code in fields if name == "disabled_example"][:_MAX_LISTED_AS_UNDONE]
+        disabled_examples = [code for name, code in fields if name == "disabled_example"][:_MAX_LISTED_AS_DISABLED]
         cursor = parse_change_cursor(values.get("cursor", ""))
         return cls(disabled, undone, incomplete, review, examples, disabled_examples, cursor)
 
@@ -95,7 +97,7 @@ class _Progress:
             self.incomplete + len(review),
             [*urgent, *self.review, *others][:_MAX_LISTED_FOR_REVIEW],
             [*still_disabled, *self.examples, *other_undone][:_MAX_LISTED_AS_UNDONE],
-            [*self.disabled_examples, *disabled][:_MAX_LISTED_AS_UNDONE],
+            [*self.disabled_examples, *disabled][:_MAX_LISTED_AS_DISABLED],
             step.next,
         )
 
@@ -133,26 +135,10 @@ class UndoPage:
         scope = _read_scope(request, principal)
         if "burst" in request.query_params:
             return redirect(_url(replace(scope, since=await self._start_of_burst(scope))))
+        if "undone" in request.query_params:
+            return await self._show_result(request, scope)
         credentials, zone = await self._credentials.find(principal, scope.author), reader_zone(request)
         skipped_links = await self._links.get_many(principal, scope.skipped)
-        if "undone" in request.query_params:
-            done = _Progress.read(request.query_params.multi_items())
-            links = await self._links.get_many(principal, done.review)
-            undone_links = await self._links.get_many(principal, done.examples)
-            return await render(
-                "undo_result.html",
-                name=scope.author,
-                credentials=credentials,
-                done=done,
-                links=links.values(),
-                undone_links=undone_links.values(),
-                still_disabled=await self._find_still_disabled(principal, undone_links.values()),
-                disabled_links=(await self._links.get_many(principal, done.disabled_examples)).values(),
-                skipped_links=skipped_links.values(),
-                preview_url=_url(scope),
-                undo_author=UNDO_NAME_PREFIX + principal.name,
-                zone=zone,
-            )
         cursor = parse_change_cursor(request.query_params.get("before", ""))
         step = await self._undo.plan_step(replace(scope, skipped=frozenset()), cursor)  # skipped links keep their rows
         step = self._undo.mark_refused(step, self._public_url.own_hosts(request.scope))
@@ -196,11 +182,40 @@ class UndoPage:
         skipped = _parse_skipped(scope.skipped ^ {code})
         return redirect(f"{_url(replace(scope, skipped=skipped), cursor)}#skip-{quote(code)}")
 
-    async def _find_still_disabled(self, principal: Principal, links: Iterable[Link]) -> Sequence[Link]:
-        """Return the disabled links, except those that this undo or an earlier one has disabled."""
-        disabled = {link.code: link for link in links if not (link.enabled or link.is_deleted)}
-        histories = await self._links.histories(principal, disabled, SEARCHED_CHANGES)
-        return [disabled[code] for code in sorted(histories) if not _may_be_disabled_by_undo(histories[code])]
+    async def _show_result(self, request: Request, scope: UndoScope) -> Response:
+        """The query parameter `enable` has the codes of the links that the admin has just tried to enable."""
+        done, read_links = (
+            _Progress.read(request.query_params.multi_items()),
+            partial(self._links.get_many, scope.admin),
+        )
+        undone_links = await read_links(done.examples)
+        tried = [link for code, link in undone_links.items() if code in request.query_params.getlist("enable")]
+        return await render(
+            "undo_result.html",
+            name=scope.author,
+            credentials=await self._credentials.find(scope.admin, scope.author),
+            done=done,
+            links=(await read_links(done.review)).values(),
+            undone_links=undone_links.values(),
+            still_disabled=await find_still_disabled(self._links, scope, undone_links.values()),
+            enabled_count=sum(link.enabled and not link.is_deleted for link in tried),
+            tried_count=len(tried),
+            enable_action=f"{ENABLE}?{urlsplit(_result_url(scope, done)).query}",
+            disabled_links=(await read_links(done.disabled_examples)).values(),
+            skipped_links=(await read_links(scope.skipped)).values(),
+            preview_url=_url(scope),
+            undo_author=UNDO_NAME_PREFIX + scope.admin.name,
+            zone=reader_zone(request),
+        )
+
+    async def enable(self, request: Request, principal: Principal) -> Response:
+        """Enable the links that were selected in the result, and return to it."""
+        scope, done = _read_scope(request, principal), _Progress.read(request.query_params.multi_items())
+        selected = [text for name, text in await read_fields(request) if name == "link"][:_MAX_LISTED_AS_UNDONE]
+        if not selected:
+            raise InvalidBody(Message("Select the links that you want to change."))
+        codes = await enable_unchanged(self._links, principal, selected, self._public_url.own_hosts(request.scope))
+        return redirect(f"{_result_url(scope, done)}&{urlencode({'enable': codes}, doseq=True)}")
 
     async def _start_of_burst(self, scope: UndoScope) -> datetime:
         """Go back from `since` to the first action after a pause, or as far as _MAX_READS allows."""
@@ -224,7 +239,7 @@ class UndoPage:
         step = await self._undo.plan_step(scope, progress.cursor)
         progress = progress.after(step, await self._undo.apply(scope, step, self._public_url.own_hosts(request.scope)))
         if progress.cursor is None:
-            return redirect(f"{_url(scope)}&{urlencode(progress.fields)}")
+            return redirect(_result_url(scope, progress))
         count = progress.disabled + progress.undone + progress.incomplete
         title = translate(Message("Undo recent activity"))
         return await show_progress(title, _url(scope), progress.fields, count)
@@ -248,12 +263,6 @@ def _outcome(plan: UndoPlan) -> _Outcome:
 def _stays_disabled(plan: UndoPlan) -> bool:
     is_or_will_be_enabled = plan.link.enabled or plan.values.get("enabled")
     return not is_or_will_be_enabled and _outcome(plan) in (_Outcome.REVERTED, _Outcome.RESTORED)
-
-
-def _may_be_disabled_by_undo(history: LinkHistory) -> bool:
-    """Whether an undo has disabled this link, or this page of its history does not say who did."""
-    name = next((change.changed_by for change in history.changes if "enabled" in change.fields), None)
-    return history.next is not None if name is None else name.startswith(UNDO_NAME_PREFIX)
 
 
 def _count_that_fit(step: UndoStep, scope: UndoScope) -> int:
@@ -284,6 +293,10 @@ def _parse_skipped(codes: Iterable[str]) -> frozenset[str]:
 
 def _format_skipped(scope: UndoScope) -> str:
     return _CODE_SEPARATOR.join(sorted(scope.skipped))
+
+
+def _result_url(scope: UndoScope, progress: _Progress) -> str:
+    return f"{_url(scope)}&{urlencode(progress.fields)}"
 
 
 def _url(scope: UndoScope, before: ChangeCursor | None = None) -> str:

@@ -24,7 +24,7 @@ LINK_COLUMNS = {
     "starts_at": Message("Valid from"),
     "expires_at": Message("Valid until"),
     "expired_url": Message("Target after expiry"),
-    "forward_query": Message("Tracking parameters"),
+    "forward_query": Message("Pass on parameters"),
     "forward_path": Message("Subpages"),
     "enabled": Message("Enabled"),
 }

@@ -9,6 +9,7 @@ from urlshortener.links.history import LinkChange, LinkHistory
 from urlshortener.links.link import Change, Link
 from urlshortener.links.reversal import is_undone, plan_reversal, values_to_restore, was_changed_again
 from urlshortener.links.service import LinkService
+from urlshortener.links.target_url import domain_of
 
 
 class UndoState(Enum):
@@ -41,8 +42,10 @@ def undo_state(change: LinkChange, link: Link, history: LinkHistory, now: dateti
 def shown_undo_state(
     links: LinkService, change: LinkChange, link: Link, history: LinkHistory, now: datetime
 ) -> UndoState:
-    """Like `undo_state`, but BLOCKED if a direct undo would be refused because of a blocked domain."""
+    """Like `undo_state`, but BLOCKED if the undo would be refused because of a blocked domain."""
     state = undo_state(change, link, history, now)
+    if state is UndoState.OLD_TARGET and links.find_blocked_domain(domain_of(change.fields["target"][0])):
+        return UndoState.BLOCKED
     if state is UndoState.DIRECT:
         with suppress(Unavailable):  # the undo itself checks the domain again
             if links.blocked_domains_added_by(link, Change(**values_to_restore(change, link, history))):

@@ -39,6 +39,7 @@ from urlshortener.web.dashboard.link_form import (
     space_warning_query,
     with_typed_tag,
 )
+from urlshortener.web.dashboard.links.forwarding_examples import forwarding_examples
 from urlshortener.web.dashboard.links.history import UndoState, plan_direct_undo, shown_undo_state
 from urlshortener.web.dashboard.links.list_view import ListView
 from urlshortener.web.dashboard.links.qr_codes import read_style
@@ -223,6 +224,7 @@ class LinkPages:
             "is_saved": "saved" in request.query_params,
             "has_space": "space" in request.query_params,
             "parameters": PARAMETERS,
+            "examples": forwarding_examples(link),
             "has_campaign": any(form.get(name) or form.get(f"shown_{name}") for name in PARAMETERS),
         }
         return await self._render(request, principal, link, history, "settings", **values)

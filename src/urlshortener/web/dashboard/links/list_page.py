@@ -15,6 +15,7 @@ from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
 from urlshortener.link_key import domain_of, fold_case, is_link_key
+from urlshortener.links.codes import RESERVED
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
@@ -157,10 +158,15 @@ class ListPages:
                 renamed = await self._find_renamed(principal, parameter_tags(form))
                 link = (await self._links.create_or_reuse(principal, read_new_link(form, renamed), own_hosts)).link
         except CodeTaken as error:
-            explained, free = await self._explain_taken(principal, error), await self._find_free_code(principal, error)
+            explained, free = (
+                await self._explain_taken(principal, error),
+                await self._find_free_code(principal, error.taken),
+            )
             return await self._list_page(request, principal, form, explained, free_code=free)
         except InvalidRequest as error:
-            return await self._list_page(request, principal, form, error)
+            code = form.get("code", "")
+            free = await self._find_free_code(principal, code) if code.lower() in RESERVED else ""
+            return await self._list_page(request, principal, form, error, free_code=free)
         except Unavailable as error:
             if is_scripted(request):  # the browser shows the error, and keeps the page
                 raise
@@ -218,10 +224,10 @@ class ListPages:
                 return taken_code_error(deleted)
         return error
 
-    async def _find_free_code(self, principal: Principal, error: CodeTaken) -> str:
-        """Return a free alternative to a taken code, or an empty string."""
+    async def _find_free_code(self, principal: Principal, code: str) -> str:
+        """Return a free alternative to a taken or reserved code, or an empty string."""
         with suppress(Unavailable):
-            return next(iter(await self._links.free_codes(principal, numbered_codes(error.taken))), "")
+            return next(iter(await self._links.free_codes(principal, numbered_codes(code))), "")
         return ""
 
     async def download(self, request: Request, principal: Principal) -> Response:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from urllib.parse import urlsplit
 
 from starlette.responses import Response
 
@@ -13,6 +14,7 @@ from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
+from urlshortener.links.target_url import is_http
 from urlshortener.links.url_parameters import raw_utm_parameters, removed_parts, replace_parameters
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -22,12 +24,13 @@ from urlshortener.web.dashboard.link_form import error_message, with_scheme
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, ListView
 from urlshortener.web.dashboard.render import render
 
+_OPTIONS = "keep_parameters", "only_host"
 _SEARCHED_CHANGES = 10  # of each link; the suggestion is only meant for a recent change
 
 
 def is_confirmed(form: Mapping[str, str]) -> bool:
     """Whether the user has confirmed a preview with the current target and options."""
-    has_same_choice = bool(form.get("keep_parameters")) == bool(form.get("previewed_keep_parameters"))
+    has_same_choice = all(bool(form.get(name)) == bool(form.get(f"previewed_{name}")) for name in _OPTIONS)
     return bool(form.get("new_target")) and form["new_target"] == form.get("previewed_target") and has_same_choice
 
 
@@ -35,7 +38,11 @@ def read_target_change(form: Mapping[str, str]) -> BulkChange:
     """Return the change that the form describes. Raises InvalidBody."""
     if not form.get("new_target"):
         raise InvalidBody(Message("Enter a URL first."), "new_target")
-    return BulkChange(target=with_scheme(form["new_target"]), keep_parameters=bool(form.get("keep_parameters")))
+    return BulkChange(
+        target=with_scheme(form["new_target"]),
+        keep_parameters=bool(form.get("keep_parameters")),
+        only_host=bool(form.get("only_host")),
+    )
 
 
 async def show_target_form(
@@ -77,6 +84,8 @@ async def show_target_form(
         total=total,
         new_target=form.get("new_target", _shared_address(links) if can_suggest else ""),
         keep_parameters=bool(form.get("keep_parameters")),
+        only_host=bool(form.get("only_host")),
+        loses_paths=any(_has_path(link.target) and not _has_path(new) for link, new in changes if is_http(new)),
         previews={link.code: describe_url_change(link.target, new) for link, new in changes},
         removed=sorted({part for link, new in changes for part in removed_parts(link.target, new)}),
         has_inactive_links=any(not link.enabled or (link.expires_at and link.expires_at <= now) for link in links),
@@ -95,6 +104,10 @@ async def show_target_form(
     # Reloading shows the list. A preview must not add another entry to the browser's history.
     response.headers["HX-Push-Url"] = "false" if "new_target" in form else back_url
     return response
+
+
+def _has_path(url: str) -> bool:
+    return is_http(url) and urlsplit(url).path != "/"
 
 
 def _shared_address(links: Sequence[Link]) -> str:

@@ -673,12 +673,12 @@ document.addEventListener("htmx:afterSettle", () => {
   if (keptListTop !== undefined) scrollBy(0, listTop() - keptListTop);
 });
 
-// The checkbox of "Change target" updates the preview, also if it was changed while the previous one was loading.
+// The checkboxes of "Change target" update the preview, also if one was changed while the previous preview was loading.
 function updateTargetPreview() {
-  const box = document.getElementById("keep-parameters");
-  if (box?.form.elements.previewed_target && !hasDefault(box)) document.getElementById("preview").click();
+  const boxes = [...document.querySelectorAll("#target-form:has([name=previewed_target]) [type=checkbox]")];
+  if (!boxes.every(hasDefault)) document.getElementById("preview").click();
 }
-document.addEventListener("change", ({ target }) => target.id === "keep-parameters" && updateTargetPreview());
+document.addEventListener("change", ({ target }) => target.matches("#target-form [type=checkbox]") && updateTargetPreview());
 document.addEventListener("htmx:afterSettle", updateTargetPreview);
 
 // A browser may translate the visible code, so it is only used for viewers, whose rows have no checkbox.
