@@ -139,6 +139,7 @@ def test_the_box_above_the_list_shows_whether_all_links_are_selected(chromium: B
 def test_the_selection_can_be_cleared(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         rows = open_list(page, system, 2)
+        expect(page.locator("#selected")).to_be_hidden()
         page.get_by_label("Select all links on this page").check()
         page.get_by_role("button", name="Select none").click()
         expect(page.locator("#links :checked")).to_have_count(0)

@@ -21,7 +21,7 @@ _HAS_HOST = re.compile(rb"[^:]+://[^/?#]")
 
 
 def forwarded_target(link: Destination, path: bytes, query: bytes) -> bytes:
-    """Return the target with an absolute path, and with as much of an escaped query as the link passes on."""
+    """Return the target with the visitor's path and the forwarded parameters. `query` must be escaped."""
     location = link.target.encode("ascii")
     if path:
         location = append_path(location, path)

@@ -66,9 +66,9 @@ def copy_utm_parameters(source: str, url: str) -> str:
 
 
 def without_copied_utm_parameters(source: str, url: str) -> str | None:
-    """Reverse `copy_utm_parameters`. Return None if `url` lacks a parameter, and so cannot be its result."""
+    """Reverse `copy_utm_parameters`. Return None unless `source` has UTM parameters, and `url` has all of them."""
     own, copied = raw_utm_parameters(url), raw_utm_parameters(source)
-    if copied.keys() - own.keys():
+    if not copied or copied.keys() - own.keys():
         return None
     return replace_parameters(url, [name for name, parts in copied.items() if own[name] == parts], ())
 

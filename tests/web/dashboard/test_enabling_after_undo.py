@@ -2,7 +2,6 @@
 
 import html
 import re
-from collections.abc import Mapping
 
 import httpx
 import pytest
@@ -14,17 +13,17 @@ from tests.web.dashboard.undo import COLLEAGUE, EVIL, GOOD, INTRUDER, NO_HOSTS, 
 from urlshortener.links.link import Change
 from urlshortener.principal import ADMIN
 
-CHECKBOX = re.compile(r'name="link" value="(\d+,(\w+))"[^>]*?( checked)?>')
+CHECKBOX = re.compile(r'name="link" value="(\d+,(\w+))"')
 
 
-def checkboxes(result: httpx.Response) -> Mapping[str, bool]:
-    """Return the codes of the links that can be enabled, and whether each is selected."""
-    return {code: bool(checked) for _, code, checked in CHECKBOX.findall(result.text)}
+def offered(result: httpx.Response) -> list[str]:
+    """Return the codes of the links that can be enabled."""
+    return [code for _, code in CHECKBOX.findall(result.text)]
 
 
 async def enable(browser: httpx.AsyncClient, result: httpx.Response, *codes: str) -> httpx.Response:
     [action] = re.findall(rf'action="({UNDO}/enable[^"]+)"', result.text)
-    values = [value for value, code, _ in CHECKBOX.findall(result.text) if code in codes]
+    values = [value for value, code in CHECKBOX.findall(result.text) if code in codes]
     return await browser.post(html.unescape(action), data={"link": values}, follow_redirects=True)
 
 
@@ -43,8 +42,8 @@ async def result(browser: httpx.AsyncClient, links: Links, clock: Clock) -> http
     return await confirm(browser, page)
 
 
-async def test_the_links_that_were_disabled_during_the_incident_are_selected(result: httpx.Response) -> None:
-    assert checkboxes(result) == {"cat": True, "dog": True, "retired": False}
+async def test_the_links_are_shown_with_their_targets_and_are_not_preselected(result: httpx.Response) -> None:
+    assert offered(result) == ["cat", "dog", "retired"] and " checked" not in result.text
     assert f"cat disabled Target: {GOOD}" in text_of(result) and "More links may" not in result.text
 
 
@@ -52,7 +51,7 @@ async def test_the_selected_links_are_enabled_together(browser: httpx.AsyncClien
     for _ in range(2):  # as after a double click
         page = await enable(browser, result, "cat", "dog")
         assert "Enabled 2 links." in page.text and "were not enabled" not in page.text
-    assert checkboxes(page) == {"retired": False}
+    assert offered(page) == ["retired"]
     assert sorted(await found(browser, state="active")) == ["active", "cat", "dog"]
 
 
@@ -70,7 +69,7 @@ async def test_a_link_to_a_blocked_domain_cannot_be_enabled(browser: httpx.Async
     await submit(browser, domain="example.com")
     page = await enable(browser, result, "cat")
     assert "Some links were not enabled" in page.text and "cat" in await found(browser, state="disabled")
-    assert not checkboxes(page) and "Enable the selected links" not in page.text
+    assert not offered(page) and "Enable the selected links" not in page.text
 
 
 async def test_enabling_needs_a_selection(browser: httpx.AsyncClient, result: httpx.Response) -> None:
@@ -127,6 +126,10 @@ async def test_a_long_result_prefers_the_links_that_stay_disabled(
         await links.service.update(INTRUDER, code, Change(EVIL), NO_HOSTS)
     await change(browser, action="disable", code=codes[:count])
     result = await confirm(browser, await preview(browser, since))
-    assert len(checkboxes(result)) == min(count, 20)
-    for page in (result, await enable(browser, result, *codes)):
+    assert len(offered(result)) == min(count, 20)
+    for page in (
+        result,
+        await enable(browser, result, *codes[:10]),
+        await enable(browser, result, *codes[10:], codes[0]),
+    ):
         assert ("More links may still be disabled." in page.text) == (count > 20)

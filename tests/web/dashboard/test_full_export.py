@@ -25,6 +25,7 @@ from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links.service import LinkService
 from urlshortener.principal import ADMIN, Role
+from urlshortener.transfer.spreadsheet import format_cell
 from urlshortener.web import csv_export, zip_stream
 from urlshortener.web.csv_export import Rows
 from urlshortener.web.dashboard import full_export
@@ -205,7 +206,10 @@ async def test_the_file_for_an_audit_also_says_who_has_access_and_who_did_what(
     assert {*audit.namelist()} ^ {*usual.namelist()} == added
     assert all(name in audit.read("README.txt").decode() for name in added)
     assert audit.read("activity.csv") == (await campaign.get("/ui/activity.csv")).content
-    assert rows_of(audit, "people.csv") == [{"email": "'=ana@example.org", "role": "viewer", "has_password": "false"}]
+    assert [tuple(row.values()) for row in rows_of(audit, "people.csv")] == [
+        ("admin", "admin", "built-in", "", ""),
+        ("'=ana@example.org", "viewer", "invited", format_cell(clock.at + timedelta(days=1)), ""),
+    ]
     listed = [(key["name"], key["role"], bool(key["revoked_at"])) for key in rows_of(audit, "api-keys.csv")]
     assert listed == [("new", "creator", False), ("old", "editor", True)]
     assert [row["domain"] for row in rows_of(audit, "blocked-domains.csv")] == ["evil.example"]

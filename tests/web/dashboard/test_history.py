@@ -11,7 +11,7 @@ import pytest
 
 from tests.web.api import created
 from tests.web.conftest import Clock, Links, access_event
-from tests.web.dashboard.pages import follow, press, settings_form, sign_in, text_of
+from tests.web.dashboard.pages import follow, press, save, settings_form, shorten, sign_in, text_of
 from urlshortener.accounts.people import People
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.links.bulk_change import BulkChange
@@ -308,3 +308,10 @@ async def test_an_expiry_date_that_has_passed_is_filled_into_the_settings(
     settings = text_of(await browser.get(follow(await browser.get(HISTORY), "Review and undo…")))
     assert "Save them to undo the change. Valid until Target URL" in settings
     assert "This expiry date has passed." in settings
+
+
+@pytest.mark.parametrize("url", ["http://localhost:3000/", "http://[2001:db8::1]/", "http://192.0.2.1/"])
+async def test_an_old_target_without_a_domain_can_be_restored(browser: httpx.AsyncClient, url: str) -> None:
+    await shorten(browser, url, code="cat")
+    await save(browser, "cat", url="https://example.com/")
+    assert "Restore the old target" in (await browser.get("/ui/links/cat?tab=history")).text

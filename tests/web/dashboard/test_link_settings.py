@@ -186,7 +186,7 @@ async def test_the_examples_for_forwarding_are_what_visitors_get(
 ) -> None:
     await shorten(browser, f"https://example.com{target}", code="cat")
     page = (await browser.get("/ui/links/cat?tab=settings")).text
-    pattern = rf'(?:data-example="{choice}"|id="forward_path-hint")>\S+(/cat\S+) then leads to ([^<]+)'
+    pattern = rf'(?:data-example="{choice}"|id="forward_path-hint")>[^<]+?(/cat\S+) (?:then )?leads to ([^<]+)'
     examples = re.findall(pattern, html.unescape(page))
     await save(browser, "cat", forward_query=choice, forward_path="on")
     assert len(examples) == 2

@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links, access_event
-from tests.web.dashboard.pages import change, shorten, text_of
+from tests.web.dashboard.pages import change, found, save, shorten, text_of
 from urlshortener.analytics.sqlite.repository import SqliteAnalytics
 from urlshortener.web.dashboard.link_counts import sparkline
 
@@ -103,3 +103,24 @@ async def test_an_expired_link_shows_where_it_leads_now(browser: httpx.AsyncClie
     await shorten(browser, "https://example.com/", expires_at=expires_at, expired_url="example.com/over")
     clock.at += timedelta(days=3)
     assert "Target after expiry: https://example.com/over" in text_of(await browser.get("/ui"))
+
+
+async def test_the_source_is_shown_first_after_it_has_been_edited(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://example.com/?utm_id=7", code="cat", utm_source="instagram", utm_medium="social")
+    await save(browser, "cat", utm_source="ig")
+    assert "ig, social, 7" in text_of(await browser.get("/ui"))
+
+
+@pytest.mark.parametrize(
+    ("sort", "expected"), [("clicks", ["ant", "bee", "cat"]), ("last_click", ["bee", "ant", "cat"])]
+)
+async def test_a_page_is_sorted_by_the_clicks_that_it_shows_before_they_are_saved(
+    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock, sort: str, expected: list[str]
+) -> None:
+    for code in expected:
+        await shorten(browser, "https://example.com/", code=code)
+    earlier = clock.at - timedelta(minutes=1)
+    await stats.record(
+        [access_event("ant", 1, earlier), access_event("ant", 2, earlier), access_event("bee", 3, clock.at)]
+    )
+    assert await found(browser, sort=sort) == expected

@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.pages import change, follow, hidden_fields, press_undo, sign_in, text_of
+from tests.web.dashboard.pages import change, follow, found, hidden_fields, press_undo, shorten, sign_in, text_of
 from urlshortener.accounts.people import People
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
 from urlshortener.links.history import changed_fields
@@ -261,3 +261,13 @@ async def test_more_than_one_page_of_deleted_links_is_restored_from_their_list(
     page = await change_all(browser, action="delete")
     assert 'id="undo"' not in page.text
     assert "Restore the selected links" in text_of(await browser.get(follow(page, "Show deleted links")))
+
+
+async def test_a_change_can_be_undone_after_the_changed_links_are_shown(browser: httpx.AsyncClient) -> None:
+    await shorten(browser, "https://old.example/", code="moved")
+    fields = {"action": "set_target", "new_target": "new.example", "previewed_target": "new.example"}
+    response = await change(browser, "/ui/change?q=old.example", code="moved", **fields)
+    page = await browser.get(follow(await browser.get(response.headers["Location"]), "Show the changed links"))
+    assert "new.example" in text_of(page)
+    await press_undo(browser, page)
+    assert await found(browser, q="old.example") == ["moved"]

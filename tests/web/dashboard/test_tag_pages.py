@@ -103,7 +103,7 @@ async def test_the_list_of_tags_loads_the_clicks_of_a_period(
     tags = await campaign.get("/ui/tags")
     urls = re.findall('hx-get="([^"]+)"', (await campaign.get(follow(tags, "7 days"))).text)
     pets, sale = [(await campaign.get(html.unescape(url), headers=REFRESH)).text for url in urls]
-    assert ">14</data>" in pets and ">no trend <br>(4 before)<" in pets  # too few earlier clicks for a percentage
+    assert ">14</data>" in pets and ">no trend yet <br>(4 before)<" in pets  # too few clicks for a percentage
     assert ">21</data>" in sale and ">-50%<" in sale and 'width="50%"' in sale
     monkeypatch.setattr(link_groups, "MAX_LINKS", 1)
     assert ">at least " in (await campaign.get(html.unescape(urls[1]))).text
@@ -227,11 +227,3 @@ async def test_the_list_of_tags_loads_a_total_only_if_the_stored_one_is_zero(
 async def test_a_tag_without_clicks_lists_its_links(browser: httpx.AsyncClient) -> None:
     await shorten(browser, url="https://example.com/", code="poster", tags="new")
     assert "Most clicked links /poster example.com" in text_of(await browser.get("/ui/tags/new"))
-
-
-async def test_the_list_of_tags_says_if_a_tag_is_too_new_for_a_trend(
-    browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
-) -> None:
-    await shorten(browser, "https://example.com/", code="cat", tags="new")
-    await stats.record([access_event("cat", n, clock.at - timedelta(days=7, hours=1)) for n in range(40)])
-    assert text_of(await browser.get("/ui/tags/new?period=7d&total=1")) == "0 too new to compare"

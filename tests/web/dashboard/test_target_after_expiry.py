@@ -37,7 +37,7 @@ async def test_an_expired_link_keeps_its_campaign_and_says_where_it_leads(
 
 async def test_the_forms_offer_to_keep_the_campaign(browser: httpx.AsyncClient) -> None:
     await shorten(browser, f"{EVENT}?utm_source=flyer", code="flyer")
-    assert (await browser.get("/ui")).text.count('name="utm_after_expiry" type="checkbox" checked') == 2
+    assert (await browser.get("/ui")).text.count('name="utm_after_expiry" type="checkbox" checked') == 1
     assert (await settings_form(browser, "flyer"))["utm_after_expiry"] == "on"
 
 
@@ -98,18 +98,23 @@ async def test_a_similar_link_gets_its_own_source_after_expiry(browser: httpx.As
 
 
 @pytest.mark.parametrize("is_all", [False, True])
-@pytest.mark.parametrize("checkbox", ["on", ""])
-async def test_each_of_many_links_can_keep_its_campaign(
-    browser: httpx.AsyncClient, links: Links, checkbox: str, *, is_all: bool
-) -> None:
+async def test_each_of_many_links_keeps_its_campaign(browser: httpx.AsyncClient, links: Links, *, is_all: bool) -> None:
     codes = ["flyer", "mail"]
     for code in codes:
         await shorten(browser, f"{EVENT}?id=1", code=code, utm_source=code, tags="event")
-    fields = {"action": "set_expiry", "end": END, "zone": "UTC", "expired_url": VIDEO, "utm_after_expiry": checkbox}
+    fields = {"action": "set_expiry", "end": END, "zone": "UTC", "expired_url": VIDEO}
     if is_all:
         question = await change(browser, "/ui/change?tag=event", all="yes", **fields)
         await change(browser, "/ui/change?tag=event", **hidden_fields(question))
     else:
         await change(browser, "/ui/change", code=codes, **fields)
     for code in codes:
-        assert await expired_url(links, code) == (f"{VIDEO}?utm_source={code}" if checkbox else VIDEO)
+        assert await expired_url(links, code) == f"{VIDEO}?utm_source={code}"
+
+
+async def test_a_first_campaign_does_not_change_the_target_after_expiry(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await shorten(browser, EVENT, code="flyer", expires_at=END, expired_url=VIDEO)
+    await save(browser, "flyer", utm_source="poster")
+    assert await expired_url(links) == VIDEO

@@ -46,7 +46,7 @@ breakdowns.csv       The clicks of each link by source, country, city, browser, 
 - The files are written one after another, so a later one can include more of today's clicks. If a link is deleted
   during the download, it may be missing. If it is restored, it may be in both links.csv and deleted-links.csv.
 - A table with more than {max_rows:,} rows continues in additional files, such as breakdowns-2.csv.
-- This is not a backup: only the active links can be imported, without their clicks and history.
+- This is not a backup: clicks and history cannot be imported.
 """
 
 _Records = Sequence[tuple[int, DayRecord]]  # (day, record) pairs of one link

@@ -10,7 +10,7 @@ from urlshortener.analytics.sources import DIRECT, QR_CODE
 from urlshortener.analytics.user_agents import OTHER
 from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
 from urlshortener.links.link import IF_NONE, MERGE, NEVER
-from urlshortener.links.url_parameters import raw_utm_parameters, replace_parameters
+from urlshortener.links.url_parameters import EXPORTED_UTM_PARAMETERS, raw_utm_parameters, replace_parameters
 from urlshortener.messages import Message
 from urlshortener.principal import KEY_NAME_PREFIX, PERSON_ROLES, Role
 from urlshortener.web.translation import country_name, translate
@@ -113,8 +113,12 @@ def short_target(url: str, shown_tags: Collection[str]) -> tuple[str, Sequence[s
 
 
 def utm_values(url: str) -> Sequence[tuple[str, str]]:
-    """Return the name and the readable value of each UTM parameter. Invisible characters stay encoded."""
-    parameters = (part.partition("=") for parts in raw_utm_parameters(url).values() for part in parts)
+    """Return the name and the readable value of each UTM parameter. Invisible characters stay encoded.
+
+    The source, the medium and the campaign always come first, because pages show the values without their names.
+    """
+    by_name = {**dict.fromkeys(EXPORTED_UTM_PARAMETERS, ()), **raw_utm_parameters(url)}
+    parameters = (part.partition("=") for parts in by_name.values() for part in parts)
     return [(name, _readable_value(value)) for name, _, value in parameters if value]
 
 

@@ -3,18 +3,19 @@
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from itertools import pairwise
 
 from urlshortener.analytics.repository import LinkStats
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import Unavailable
 from urlshortener.links.link import ClickTotal, Link
-from urlshortener.links.selection import LinkFilter
+from urlshortener.links.selection import CLICKS, LAST_CLICK, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.principal import Principal
 
 _MAX_SECONDS = 1.0  # afterwards, the list appears without the counts
+_NEVER = datetime.min.replace(tzinfo=UTC)
 _HEIGHT = 20
 _MIN_POINTS = 2  # needed to draw a line
 _MIN_TOP = 5  # in clicks, so that the graph of a link with few clicks stays low
@@ -59,6 +60,15 @@ async def read_counts(
         by_day = [day.clicks - day.bots for day in recent.get(code, [])]
         counts[code] = LinkCounts(total.clicks, total.last_accessed_at, by_day, total.bots)
     return counts
+
+
+def sorted_by_counts(links: Sequence[Link], counts: Mapping[str, LinkCounts] | None, sort: str) -> Sequence[Link]:
+    """Sort one page of a list by the counts that it shows. The database has used counts that are up to a minute old."""
+    if counts is None or sort not in (CLICKS, LAST_CLICK):
+        return links
+    if sort == CLICKS:
+        return sorted(links, key=lambda link: counts[link.code].total, reverse=True)
+    return sorted(links, key=lambda link: counts[link.code].last_click_at or _NEVER, reverse=True)
 
 
 class ExportedClicks:

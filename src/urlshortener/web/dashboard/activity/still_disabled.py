@@ -2,11 +2,10 @@
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 
 from urlshortener.errors import InvalidRequest
-from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX, UndoScope
-from urlshortener.links.history import LinkChange, LinkHistory
+from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
+from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import SEARCHED_CHANGES
@@ -15,34 +14,11 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard.forms import parse_count
 
 
-@dataclass(frozen=True, slots=True)
-class DisabledLink:
-    """A link in the result of an undo that does not redirect yet."""
-
-    link: Link
-    is_from_incident: bool  # whether it was disabled in the period of the undo, and so probably because of the misuse
-    is_blocked: bool  # whether it leads to a blocked domain, and so cannot be enabled
-
-    @property
-    def field_value(self) -> str:
-        """The value for `enable_unchanged`."""
-        return f"{self.link.version},{self.link.code}"
-
-
-async def find_still_disabled(service: LinkService, scope: UndoScope, links: Iterable[Link]) -> Sequence[DisabledLink]:
-    """Return the disabled links, sorted by code, except those that this undo or an earlier one may have disabled."""
+async def find_still_disabled(service: LinkService, principal: Principal, links: Iterable[Link]) -> Sequence[Link]:
+    """Return the disabled links, except those that this undo or an earlier one has disabled."""
     disabled = {link.code: link for link in links if not (link.enabled or link.is_deleted)}
-    histories = await service.histories(scope.admin, disabled, SEARCHED_CHANGES)
-    found = []
-    for code, history in sorted(histories.items()):
-        change = _find_disabling(history)
-        may_be_from_undo = change.changed_by.startswith(UNDO_NAME_PREFIX) if change else history.next is not None
-        if not may_be_from_undo:
-            is_from_incident = change is not None and change.changed_at >= scope.since
-            found.append(
-                DisabledLink(disabled[code], is_from_incident, bool(service.blocked_domains_of(disabled[code])))
-            )
-    return found
+    histories = await service.histories(principal, disabled, SEARCHED_CHANGES)
+    return [disabled[code] for code in sorted(histories) if not _may_be_disabled_by_undo(histories[code])]
 
 
 async def enable_unchanged(
@@ -50,7 +26,8 @@ async def enable_unchanged(
 ) -> Sequence[str]:
     """Enable the links that have not changed since they were shown. Return the codes of all requested links.
 
-    Raises InvalidBody before any change if a value is not valid. After an Unavailable error, the call can be repeated.
+    Each value is a version and a code, such as `3,cat`. Raises InvalidBody before any change if one is not valid.
+    After an Unavailable error, the call can be repeated.
     """
     versions = {code: parse_count(version) for version, _, code in (value.partition(",") for value in field_values)}
     for code, version in versions.items():
@@ -59,5 +36,7 @@ async def enable_unchanged(
     return list(versions)
 
 
-def _find_disabling(history: LinkHistory) -> LinkChange | None:
-    return next((change for change in history.changes if "enabled" in change.fields), None)
+def _may_be_disabled_by_undo(history: LinkHistory) -> bool:
+    """Whether an undo has disabled this link, or this page of its history does not say who did."""
+    name = next((change.changed_by for change in history.changes if "enabled" in change.fields), None)
+    return history.next is not None if name is None else name.startswith(UNDO_NAME_PREFIX)

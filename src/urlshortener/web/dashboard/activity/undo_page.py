@@ -42,8 +42,9 @@ ENABLE = f"{UNDO}/enable"
 _MAX_SHOWN_PLANS = 20
 _MAX_LISTED_FOR_REVIEW = 20
 _MAX_LISTED_AS_UNDONE = 20
-_MAX_LISTED_AS_DISABLED = 10
+_MAX_LISTED_AS_NEW = 10
 _MAX_SKIPPED = 20
+_COUNTS = "disabled", "undone", "incomplete", "still_disabled"  # fields of _Progress
 _CODE_SEPARATOR = "#"  # no code contains it
 _MAX_PAUSE = timedelta(minutes=2)  # a longer one ends a burst of actions
 _ENTRIES_PER_READ, _MAX_READS = 100, 10  # to find the start of a burst
@@ -67,6 +68,7 @@ class _Progress:
     disabled: int
     undone: int
     incomplete: int
+    still_disabled: int  # how many of the undone links do not redirect yet
     review: Sequence[str]  # the codes of the first incomplete links
     examples: Sequence[str]  # the codes of some links whose changes were undone, beginning with disabled ones
     disabled_examples: Sequence[str]  # the codes of the first new links that were disabled
@@ -76,12 +78,12 @@ class _Progress:
     def read(cls, fields: Sequence[tuple[str, str]]) -> "_Progress":
         """Raises InvalidBody."""
         values = dict(fields)
-        disabled, undone, incomplete = (parse_count(values.get(n, "0")) for n in ("disabled", "undone", "incomplete"))
+        disabled, undone, incomplete, still_disabled = (parse_count(values.get(name, "0")) for name in _COUNTS)
         review = [code for name, code in fields if name == "review"][:_MAX_LISTED_FOR_REVIEW]
         examples = [code for name, code in fields if name == "example"][:_MAX_LISTED_AS_UNDONE]
-        disabled_examples = [code for name, code in fields if name == "disabled_example"][:_MAX_LISTED_AS_DISABLED]
+        disabled_examples = [code for name, code in fields if name == "disabled_example"][:_MAX_LISTED_AS_NEW]
         cursor = parse_change_cursor(values.get("cursor", ""))
-        return cls(disabled, undone, incomplete, review, examples, disabled_examples, cursor)
+        return cls(disabled, undone, incomplete, still_disabled, review, examples, disabled_examples, cursor)
 
     def after(self, step: UndoStep, review: Sequence[UndoPlan]) -> "_Progress":
         urgent = [plan.link.code for plan in review if plan.may_be_hijacked]
@@ -95,15 +97,16 @@ class _Progress:
             self.disabled + len(disabled),
             self.undone + len(undone),
             self.incomplete + len(review),
+            self.still_disabled + len(still_disabled),
             [*urgent, *self.review, *others][:_MAX_LISTED_FOR_REVIEW],
             [*still_disabled, *self.examples, *other_undone][:_MAX_LISTED_AS_UNDONE],
-            [*self.disabled_examples, *disabled][:_MAX_LISTED_AS_DISABLED],
+            [*self.disabled_examples, *disabled][:_MAX_LISTED_AS_NEW],
             step.next,
         )
 
     @property
     def fields(self) -> Sequence[tuple[str, object]]:
-        counts = [("disabled", self.disabled), ("undone", self.undone), ("incomplete", self.incomplete)]
+        counts = [(name, getattr(self, name)) for name in _COUNTS]
         cursor = [("cursor", format_change_cursor(self.cursor))] if self.cursor else []
         codes = {"review": self.review, "example": self.examples, "disabled_example": self.disabled_examples}
         return [*counts, *((name, code) for name in codes for code in codes[name]), *cursor]
@@ -183,11 +186,9 @@ class UndoPage:
         return redirect(f"{_url(replace(scope, skipped=skipped), cursor)}#skip-{quote(code)}")
 
     async def _show_result(self, request: Request, scope: UndoScope) -> Response:
-        """The query parameter `enable` has the codes of the links that the admin has just tried to enable."""
-        done, read_links = (
-            _Progress.read(request.query_params.multi_items()),
-            partial(self._links.get_many, scope.admin),
-        )
+        """Show what was undone. The parameter `enable` names the links that the admin has just tried to enable."""
+        done = _Progress.read(request.query_params.multi_items())
+        read_links = partial(self._links.get_many, scope.admin)
         undone_links = await read_links(done.examples)
         tried = [link for code, link in undone_links.items() if code in request.query_params.getlist("enable")]
         return await render(
@@ -197,7 +198,8 @@ class UndoPage:
             done=done,
             links=(await read_links(done.review)).values(),
             undone_links=undone_links.values(),
-            still_disabled=await find_still_disabled(self._links, scope, undone_links.values()),
+            still_disabled=await find_still_disabled(self._links, scope.admin, undone_links.values()),
+            blocked_codes={code for code, link in undone_links.items() if self._links.blocked_domains_of(link)},
             enabled_count=sum(link.enabled and not link.is_deleted for link in tried),
             tried_count=len(tried),
             enable_action=f"{ENABLE}?{urlsplit(_result_url(scope, done)).query}",

@@ -45,7 +45,7 @@ class Comparison:
     @property
     def late_starts(self) -> Collection[str]:
         """The codes of the links that have no trend because their clicks began late in the previous period."""
-        return {code for code, counts in self.previous.items() if starts_late(counts)}
+        return {code for code, counts in self.previous.items() if _starts_late(counts)}
 
     @property
     def scale(self) -> int:
@@ -101,7 +101,7 @@ def format_change(total: int, previous: Sequence[int] | None, interval: Interval
     before = sum(previous or ())
     if previous is None or before < MIN_FOR_PERCENT:
         return ""
-    if interval == "day" and starts_late(previous):
+    if interval == "day" and _starts_late(previous):
         return ""
     percent = round(100 * (total - before) / before)
     return ("+" if percent > 0 else "") + format_percent(percent)
@@ -112,7 +112,7 @@ def format_late_start(daily_clicks: Sequence[int], period: Period | None, today:
 
     The year is included if the day is at least a year ago.
     """
-    if period is None or not starts_late(daily_clicks):
+    if period is None or not _starts_late(daily_clicks):
         return ""
     position = next(position for position, count in enumerate(daily_clicks) if count)
     day = period.start + timedelta(days=position)
@@ -136,7 +136,7 @@ def days_in_first_half(days: int) -> int:
     return (days + 1) // 2
 
 
-def starts_late(daily_clicks: Sequence[int]) -> bool:
+def _starts_late(daily_clicks: Sequence[int]) -> bool:
     """Return whether a period has enough clicks for a trend, but none in its first half."""
     first_half = daily_clicks[: days_in_first_half(len(daily_clicks))]
     return sum(daily_clicks) >= MIN_FOR_PERCENT and not any(first_half)

@@ -33,7 +33,6 @@ from urlshortener.web.dashboard.clicks.comparison import (
     format_cutoff,
     format_late_start,
     read_comparison,
-    starts_late,
 )
 from urlshortener.web.dashboard.clicks.time_axis import MAX_POINTS, TimeAxis, by_month
 from urlshortener.web.dashboard.clicks.view import PERIODS, View, days_of
@@ -185,7 +184,6 @@ class GroupTotal:
     clicks: int
     change: str  # from the previous period, such as `+12%`; empty if it is unknown or misleading
     previous: int | None  # the clicks in that period, if they are known
-    is_too_new: bool  # whether `change` is empty because the clicks began late in that period
     percent_of_all: int  # of the clicks on all links
 
 
@@ -282,9 +280,7 @@ class ClicksReader:
         all_clicks = of_all[ALL_LINKS].access_count - of_all[ALL_LINKS].bots
         previous = None if series.previous is None else sum(series.previous)
         change = format_change(clicks, series.previous, "day")
-        return GroupTotal(
-            clicks, change, previous, starts_late(series.previous or ()), 100 * clicks // max(all_clicks, clicks, 1)
-        )
+        return GroupTotal(clicks, change, previous, 100 * clicks // max(all_clicks, clicks, 1))
 
     async def read_all_time_by_link(self, group: LinkGroup) -> Mapping[str, int]:
         """Return the clicks by people since the links were created, by code, most clicks first. Raises Unavailable."""

@@ -79,5 +79,5 @@ def _read_expiry(form: Mapping[str, str]) -> BulkChange:
         values["expires_at"] = read_end(form.get("end", ""), parse_zone(form.get("zone", "UTC")))
     if form["action"] != "set_end":
         values["expired_url"] = with_scheme(form.get("expired_url", ""))
-        values["adds_utm_after_expiry"] = bool(form.get("utm_after_expiry"))
+        values["adds_utm_after_expiry"] = True
     return BulkChange(**values)

@@ -60,7 +60,6 @@ _FIELDS_OF_A_STEP = (
     "previewed_only_host",
     "end",
     "expired_url",
-    "utm_after_expiry",
     "zone",
     "asked_at",
     "tag_page_query",

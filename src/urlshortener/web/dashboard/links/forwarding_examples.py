@@ -25,7 +25,10 @@ class ForwardingExamples:
 
 
 def forwarding_examples(link: Link) -> ForwardingExamples:
-    """If the target has parameters, the query repeats the first one, to show that the target's value is kept."""
+    """Return an example for subpages, and one for each way of forwarding parameters.
+
+    If the target has parameters, the query repeats the first one, to show that the target's value is kept.
+    """
     if len(link.target) > _MAX_TARGET_LENGTH:
         link = replace(link, target=_SHORT_TARGET + ("?id=1" if split_at_query(link.target)[1] else ""))
     first_name = split_at_query(link.target)[1].partition("&")[0].partition("=")[0]

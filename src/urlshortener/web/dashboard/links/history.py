@@ -1,6 +1,7 @@
 """Decides whether and how a change in the history of a link can be undone."""
 
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from enum import Enum, auto
 
@@ -9,7 +10,6 @@ from urlshortener.links.history import LinkChange, LinkHistory
 from urlshortener.links.link import Change, Link
 from urlshortener.links.reversal import is_undone, plan_reversal, values_to_restore, was_changed_again
 from urlshortener.links.service import LinkService
-from urlshortener.links.target_url import domain_of
 
 
 class UndoState(Enum):
@@ -44,8 +44,9 @@ def shown_undo_state(
 ) -> UndoState:
     """Like `undo_state`, but BLOCKED if the undo would be refused because of a blocked domain."""
     state = undo_state(change, link, history, now)
-    if state is UndoState.OLD_TARGET and links.find_blocked_domain(domain_of(change.fields["target"][0])):
-        return UndoState.BLOCKED
+    if state is UndoState.OLD_TARGET:
+        with_old_target = replace(link, target=change.fields["target"][0], expires_at=None)
+        return UndoState.BLOCKED if links.blocked_domains_of(with_old_target) else state
     if state is UndoState.DIRECT:
         with suppress(Unavailable):  # the undo itself checks the domain again
             if links.blocked_domains_added_by(link, Change(**values_to_restore(change, link, history))):

@@ -32,7 +32,7 @@ from urlshortener.web.dashboard.clicks.comparison import MAX_LINKS_WITH_PREVIOUS
 from urlshortener.web.dashboard.clicks.downloads import csv_headers
 from urlshortener.web.dashboard.clicks.view import View
 from urlshortener.web.dashboard.forms import read_form
-from urlshortener.web.dashboard.link_counts import ExportedClicks, read_counts
+from urlshortener.web.dashboard.link_counts import ExportedClicks, read_counts, sorted_by_counts
 from urlshortener.web.dashboard.link_form import (
     EMPTY_FORM,
     NEW_LINK_FIELDS,
@@ -158,10 +158,8 @@ class ListPages:
                 renamed = await self._find_renamed(principal, parameter_tags(form))
                 link = (await self._links.create_or_reuse(principal, read_new_link(form, renamed), own_hosts)).link
         except CodeTaken as error:
-            explained, free = (
-                await self._explain_taken(principal, error),
-                await self._find_free_code(principal, error.taken),
-            )
+            explained = await self._explain_taken(principal, error)
+            free = await self._find_free_code(principal, error.taken)
             return await self._list_page(request, principal, form, explained, free_code=free)
         except InvalidRequest as error:
             code = form.get("code", "")
@@ -317,7 +315,7 @@ class ListPages:
             has_undo_failed=request.query_params.get("done") in ("undo_failed", "undo_partly_failed"),
             is_large_change=is_large_change(request.query_params),
             can_restore=request.query_params.get("done") == "delete",
-            links=page.links,
+            links=sorted_by_counts(page.links, counts, view.effective_sort),
             new_tag_name=view.tag and not page.links and await self._links.tags.find_new_name(principal, view.tag),
             deleted_code=deleted_code,
             authors=authors,

@@ -153,6 +153,11 @@ class ListView:
     def effective_sort(self) -> str:
         return effective_sort(self.state, self.sort)
 
+    @property
+    def by_last_change(self) -> "ListView":
+        """A view that begins with the links that were just changed. It keeps only filters that no change affects."""
+        return dataclasses.replace(self, q="", tag="", state="", domain="", target="", sort=CHANGED)
+
     def _midnight(self, day: date | None) -> datetime | None:
         return None if day is None else datetime.combine(day, time(), self.zone)
 
