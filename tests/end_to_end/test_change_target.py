@@ -41,7 +41,7 @@ def test_the_checkbox_for_the_campaign_appears_with_a_target_after_expiry(chromi
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
         page.get_by_text("Start and expiry dates").click()
-        checkbox = page.get_by_label("Keep the UTM parameters after expiry")
+        checkbox = page.get_by_label("Also use the UTM parameters after expiry")
         expect(checkbox).to_be_hidden()
         page.get_by_label("Target after expiry").fill("example.com/video")
         expect(checkbox).to_be_visible()
@@ -62,3 +62,24 @@ def test_the_example_follows_the_choice_for_parameters_without_scripts(chromium:
             page.get_by_label("Parameters added to the short link").select_option(choice)
             shown = page.locator("#forward_query-hint").inner_text().strip()
             assert shown.partition(code)[2] == f"?ref=other&via=ad then leads to https://example.com/repo{query}"
+
+
+def test_a_campaign_that_is_used_again_also_applies_after_expiry(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.request.post(
+            f"{pages_of(system)}/ui",
+            form={"url": "example.com/first", "utm_source": "fair"},
+            headers={"Origin": pages_of(system)},
+        )
+        page.reload()
+        page.get_by_label("Shorten a link").fill("example.com/event")
+        page.get_by_label("Short link", exact=True).fill("used-again")
+        page.get_by_text("Campaign (UTM)").click()
+        page.get_by_role("button", name="fair", exact=True).click()
+        page.get_by_text("Title, tags, expiry").click()
+        page.locator("#expired_url").fill("example.com/video")
+        page.get_by_role("button", name="Shorten").first.click()
+        expect(page.get_by_role("region", name="New link")).to_be_visible()
+    link = httpx.get(f"{system.shortener}/api/v1/urls/used-again", headers=WITH_KEY).json()
+    assert link["expired_url"] == "https://example.com/video?utm_source=fair"

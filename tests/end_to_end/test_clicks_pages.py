@@ -492,7 +492,7 @@ def test_all_links_and_clicks_are_downloaded_as_one_file(chromium: Browser, syst
         open_clicks(page, system, f"/ui/links/{code}", 1)
         page.get_by_role("link", name="Import/export").click()
         with page.expect_download() as download:
-            page.get_by_role("link", name="Download ZIP").click()
+            page.get_by_role("link", name="Download ZIP").first.click()
         with ZipFile(download.value.path()) as archive:
             rows = archive.read("breakdowns.csv").decode().splitlines()
     assert any(row.startswith(code) and row.endswith(",browser,Chrome,1") for row in rows)

@@ -12,7 +12,7 @@ def test_download_buttons_have_an_arrow_and_are_aligned(chromium: Browser, syste
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/import")
-        link, button = page.get_by_text("Download ZIP"), page.get_by_text("Download by link")
+        link, button = page.get_by_text("Download ZIP").first, page.get_by_text("Download by link")
         for width in (1280, 360):
             page.set_viewport_size({"width": width, "height": 800})
             assert button.evaluate(RIGHT_EDGE_AND_ARROW) == link.evaluate(RIGHT_EDGE_AND_ARROW)

@@ -127,6 +127,13 @@ async def test_the_changes_to_a_link_continue_on_the_next_page(
     assert follow(page, "Latest changes") == "/ui/activity?link=cat"
 
 
+async def test_a_blocked_domain_leads_to_its_links_although_it_has_activity(browser: httpx.AsyncClient) -> None:
+    await browser.post("/ui/blocked-domains", data={"domain": "evil.example"}, follow_redirects=True)
+    text = text_of(await browser.get("/ui/activity?name=evil.example"))
+    assert "admin blocked the domain evil.example" in text
+    assert "Show the links that lead to evil.example" in text
+
+
 async def test_a_domain_leads_to_its_links(browser: httpx.AsyncClient) -> None:
     page = await browser.get("/ui/activity", params={"name": "https://www.Evil.example/"})
     assert follow(page, "Show the links that lead to evil.example or its subdomains") == "/ui?domain=evil.example"
@@ -221,14 +228,15 @@ async def test_the_history_of_a_link_leads_to_the_activity_which_does_not_blame_
 
 async def test_admins_see_who_changed_a_link_to_lead_to_a_domain(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
+    await save(browser, "cat", url="https://not-evil.example/")
     for path in ("first", "second"):
-        await links.service.update(INTRUDER, "cat", Change(f"https://evil.example/{path}"), NO_HOSTS)
+        await links.service.update(INTRUDER, "cat", Change(f"https://www.evil.example/{path}"), NO_HOSTS)
     await browser.post("/ui/links/cat", data={"action": "disable"})
     text = text_of(await browser.get("/ui?domain=evil.example"))
-    assert "created by: admin Their targets were changed by: key ci " in text
+    assert "created by: admin Their targets were changed to this domain by: key ci " in text
     await shorten(browser, "https://evil.example/third")
     text = text_of(await browser.get("/ui?domain=evil.example"))
-    assert "created by: admin Their targets were changed by: key ci (1 link) " in text
+    assert "created by: admin Their targets were changed to this domain by: key ci (1 link) " in text
 
 
 async def test_admins_see_who_created_the_links_to_a_domain(browser: httpx.AsyncClient, links: Links) -> None:

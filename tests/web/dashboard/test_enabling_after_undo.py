@@ -38,7 +38,7 @@ async def result(browser: httpx.AsyncClient, links: Links, clock: Clock) -> http
     await links.service.update(INTRUDER, "active", Change(title="Spam"), NO_HOSTS)
     await submit(browser, domain="evil.example", disable="yes", **{"total:evil.example": "3"})
     page = await preview(browser, since)
-    assert text_of(page).count(f"Will be: {GOOD} This link stays disabled.") == 3
+    assert text_of(page).count(f"Will be: {GOOD} This link stays disabled until you enable it.") == 3
     return await confirm(browser, page)
 
 

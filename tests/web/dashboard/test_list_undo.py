@@ -271,3 +271,12 @@ async def test_a_change_can_be_undone_after_the_changed_links_are_shown(browser:
     assert "new.example" in text_of(page)
     await press_undo(browser, page)
     assert await found(browser, q="old.example") == ["moved"]
+
+
+async def test_the_link_for_undoing_a_large_change_remains_with_the_changed_links(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await links.service.create_many(ADMIN, [NewLink(NEW)] * LINKS_ON_A_PAGE, HOSTS)
+    response = await change(browser, "/ui/change?state=active", action="disable", all="yes", total="27")
+    page = await browser.get(follow(await browser.get(response.headers["Location"]), "Show the changed links"))
+    assert "Disabled 27 links. Review or undo recent changes" in text_of(page)

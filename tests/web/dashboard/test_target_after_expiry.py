@@ -19,7 +19,7 @@ async def expired_url(links: Links, code: str = "flyer") -> str | None:
 
 @pytest.fixture
 async def flyer(browser: httpx.AsyncClient) -> None:
-    fields = {"utm_source": "flyer", "expires_at": END, "expired_url": VIDEO, "utm_after_expiry": "on"}
+    fields = {"utm_source": "flyer", "expires_at": END, "expired_url": VIDEO, "keeps_utm": "on"}
     await shorten(browser, EVENT, code="flyer", **fields)
 
 
@@ -37,8 +37,8 @@ async def test_an_expired_link_keeps_its_campaign_and_says_where_it_leads(
 
 async def test_the_forms_offer_to_keep_the_campaign(browser: httpx.AsyncClient) -> None:
     await shorten(browser, f"{EVENT}?utm_source=flyer", code="flyer")
-    assert (await browser.get("/ui")).text.count('name="utm_after_expiry" type="checkbox" checked') == 1
-    assert (await settings_form(browser, "flyer"))["utm_after_expiry"] == "on"
+    assert (await browser.get("/ui")).text.count('name="keeps_utm" type="checkbox" checked') == 1
+    assert (await settings_form(browser, "flyer"))["keeps_utm"] == "on"
 
 
 @pytest.mark.usefixtures("flyer")
@@ -53,8 +53,8 @@ async def test_the_forms_offer_to_keep_the_campaign(browser: httpx.AsyncClient) 
         ({"expired_url": f"{VIDEO}?utm_source=own"}, f"{VIDEO}?utm_source=own"),
         ({"expired_url": f"{VIDEO}?utm_term=own"}, f"{VIDEO}?utm_term=own&utm_source=flyer"),
         ({"expired_url": ""}, None),
-        ({"utm_after_expiry": ""}, VIDEO),
-        ({"utm_after_expiry": "", "utm_source": "poster"}, VIDEO),
+        ({"keeps_utm": ""}, VIDEO),
+        ({"keeps_utm": "", "utm_source": "poster"}, VIDEO),
     ],
 )
 async def test_the_settings_apply_the_campaign_to_both_targets(
@@ -69,7 +69,7 @@ async def test_a_target_without_the_campaign_gets_it_only_on_request(browser: ht
     await shorten(browser, EVENT, code="flyer", utm_source="flyer", expires_at=END, expired_url=VIDEO)
     await save(browser, "flyer", utm_source="poster")
     assert await expired_url(links) == VIDEO
-    await save(browser, "flyer", utm_after_expiry="on")
+    await save(browser, "flyer", keeps_utm="on")
     assert await expired_url(links) == f"{VIDEO}?utm_source=poster"
 
 
@@ -105,6 +105,7 @@ async def test_each_of_many_links_keeps_its_campaign(browser: httpx.AsyncClient,
     fields = {"action": "set_expiry", "end": END, "zone": "UTC", "expired_url": VIDEO}
     if is_all:
         question = await change(browser, "/ui/change?tag=event", all="yes", **fields)
+        assert "Each link adds its UTM parameters to that URL." in question.text
         await change(browser, "/ui/change?tag=event", **hidden_fields(question))
     else:
         await change(browser, "/ui/change", code=codes, **fields)

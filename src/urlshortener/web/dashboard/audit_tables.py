@@ -1,4 +1,4 @@
-"""The tables that an export for an audit has in addition to links and clicks: who has access, and who did what."""
+"""The additional tables of the export for an audit: who has access, and who did what."""
 
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass

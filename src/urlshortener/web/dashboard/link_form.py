@@ -53,14 +53,14 @@ NEW_LINK_FIELDS = (
     "expires_at",
     "expires_at_time",
     "expired_url",
-    "utm_after_expiry",
+    "keeps_utm",
     "forward_query",
     "forward_path",
     "reuse",
     *_TAG_CHECKBOXES,
     *PARAMETERS,
 )
-EMPTY_FORM = {"campaign_tag": "on", "utm_after_expiry": "on"}
+EMPTY_FORM = {"campaign_tag": "on", "keeps_utm": "on"}
 
 
 def with_typed_tag(form: Mapping[str, str]) -> dict[str, str]:
@@ -209,7 +209,7 @@ def _settings_fields(link: Link, zone: tzinfo, url: str, parameters: Mapping[str
         **time_fields("starts_at", link.starts_at, zone),
         **time_fields("expires_at", link.expires_at, zone),
         "expired_url": link.expired_url or "",
-        "utm_after_expiry": "",
+        "keeps_utm": "",
         **_forwarding_fields(link),
     }
 
@@ -218,8 +218,8 @@ def _expired_url_fields(target: str, expired_url: str | None) -> dict[str, str]:
     """If the target after expiry has the UTM parameters of the target, a checkbox stands for them."""
     url = without_copied_utm_parameters(target, expired_url) if expired_url else ""
     if url is None:
-        return {"expired_url": expired_url or "", "utm_after_expiry": ""}
-    return {"expired_url": url, "utm_after_expiry": "on"}
+        return {"expired_url": expired_url or "", "keeps_utm": ""}
+    return {"expired_url": url, "keeps_utm": "on"}
 
 
 def _forwarding_fields(link: Link) -> dict[str, str]:
@@ -254,16 +254,16 @@ def _read_expired_url(form: Mapping[str, str], link: Link, new_target: str) -> s
     if _is_edited(form, "expired_url"):
         return _with_campaign(with_scheme(form.get("expired_url", "")), new_target, form)
     saved = _expired_url_fields(link.target, link.expired_url)  # the form may be outdated
-    follows_target = saved["utm_after_expiry"] and form.get("utm_after_expiry")
+    follows_target = saved["keeps_utm"] and form.get("keeps_utm")
     has_new_campaign = raw_utm_parameters(new_target) != raw_utm_parameters(link.target)
-    if _is_edited(form, "utm_after_expiry") or (follows_target and has_new_campaign):
+    if _is_edited(form, "keeps_utm") or (follows_target and has_new_campaign):
         return _with_campaign(saved["expired_url"], new_target, form)
     return link.expired_url
 
 
 def _with_campaign(expired_url: str, target: str, form: Mapping[str, str]) -> str | None:
     """Add the UTM parameters of the target to an HTTP or HTTPS URL, if the form asks for it."""
-    is_wanted = form.get("utm_after_expiry") and is_http(expired_url)
+    is_wanted = form.get("keeps_utm") and is_http(expired_url)
     return copy_utm_parameters(target, expired_url) if is_wanted else expired_url or None
 
 

@@ -21,11 +21,7 @@ from urlshortener.events.visitor import Visitors
 from urlshortener.link_key import fold_case
 from urlshortener.links.blocked_domains import BlockedDomains
 from urlshortener.links.codes import codes_in_path, split_path
-from urlshortener.links.forwarding import (
-    escape_query,
-    forwarded_target,
-    without_qr_parameter,
-)
+from urlshortener.links.forwarding import escape_query, forwarded_target, without_qr_parameter
 from urlshortener.links.link import Destination, RedirectOptions
 from urlshortener.links.resolver import LinkResolver
 from urlshortener.telemetry import FOUND_IN, REDIRECTS, SPECULATIVE_REQUESTS, current_span, spool_span

@@ -99,6 +99,7 @@ class ActivityPage:
         examples = [(row, entry) for row in page.link_rows for entry in row.examples]
         links = await self._links.get_many(principal, {entry.code for _, entry in examples})
         history_codes = {entry.code for row, entry in examples if not row.action or _needs_history(entry, links)}
+        domain = ListView(q=name).searched_domain
         # The response size could let another site guess a name letter by letter.
         should_suggest = bool(name) and not page.rows and is_same_origin(request, self._public_url)
         return await render(
@@ -111,7 +112,7 @@ class ActivityPage:
             row_undo_path=UNDO_ROW,
             names=[] if (name or view.code) and page.rows else _suggested(await self._credentials.names(principal)),
             similar_names=await self._credentials.similar_names(principal, name) if should_suggest else (),
-            domain=ListView(q=name).searched_domain,
+            domain=domain if domain and (not page.rows or self._links.find_blocked_domain(domain)) else "",
             credentials=name and await self._credentials.find(principal, name),
             first_account=page_start(request, "accounts"),
             page=page,

@@ -42,7 +42,7 @@ ENABLE = f"{UNDO}/enable"
 _MAX_SHOWN_PLANS = 20
 _MAX_LISTED_FOR_REVIEW = 20
 _MAX_LISTED_AS_UNDONE = 20
-_MAX_LISTED_AS_NEW = 10
+_MAX_DISABLED_EXAMPLES = 10
 _MAX_SKIPPED = 20
 _COUNTS = "disabled", "undone", "incomplete", "still_disabled"  # fields of _Progress
 _CODE_SEPARATOR = "#"  # no code contains it
@@ -81,7 +81,7 @@ class _Progress:
         disabled, undone, incomplete, still_disabled = (parse_count(values.get(name, "0")) for name in _COUNTS)
         review = [code for name, code in fields if name == "review"][:_MAX_LISTED_FOR_REVIEW]
         examples = [code for name, code in fields if name == "example"][:_MAX_LISTED_AS_UNDONE]
-        disabled_examples = [code for name, code in fields if name == "disabled_example"][:_MAX_LISTED_AS_NEW]
+        disabled_examples = [code for name, code in fields if name == "disabled_example"][:_MAX_DISABLED_EXAMPLES]
         cursor = parse_change_cursor(values.get("cursor", ""))
         return cls(disabled, undone, incomplete, still_disabled, review, examples, disabled_examples, cursor)
 
@@ -100,7 +100,7 @@ class _Progress:
             self.still_disabled + len(still_disabled),
             [*urgent, *self.review, *others][:_MAX_LISTED_FOR_REVIEW],
             [*still_disabled, *self.examples, *other_undone][:_MAX_LISTED_AS_UNDONE],
-            [*self.disabled_examples, *disabled][:_MAX_LISTED_AS_NEW],
+            [*self.disabled_examples, *disabled][:_MAX_DISABLED_EXAMPLES],
             step.next,
         )
 

@@ -15,6 +15,7 @@ from urlshortener.accounts.api_keys import ApiKeys
 from urlshortener.analytics.service import AnalyticsService
 from urlshortener.errors import CodeTaken, InvalidRequest, NotFound, Unavailable
 from urlshortener.link_key import domain_of, fold_case, is_link_key
+from urlshortener.links import target_url
 from urlshortener.links.codes import RESERVED
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import Link
@@ -81,6 +82,7 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import local_end
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
+_UNDO_PARAMETERS = "done", "count", "undo", "in_steps"  # with these, another view still offers to undo a change
 _MAX_NAMED_LINKS = 3  # in a message
 _NEW_LINK_AGE = timedelta(minutes=2)  # a younger link has probably not been shared yet
 
@@ -89,7 +91,7 @@ class _Authors(NamedTuple):
     """The names of people and keys, each with its number of links on a page. Most links first."""
 
     creators: Sequence[tuple[str, int]] = ()
-    changers: Sequence[tuple[str, int]] = ()  # who changed a target
+    changers: Sequence[tuple[str, int]] = ()  # who changed a target to the domain of the filter
 
 
 class ListPages:
@@ -312,6 +314,7 @@ class ListPages:
             message=with_block_note(message, request.query_params, blocked_domain),
             deleted=deleted,
             undo=undo,
+            result={name: request.query_params.getlist(name) for name in _UNDO_PARAMETERS},
             has_undo_failed=request.query_params.get("done") in ("undo_failed", "undo_partly_failed"),
             is_large_change=is_large_change(request.query_params),
             can_restore=request.query_params.get("done") == "delete",
@@ -346,7 +349,8 @@ class ListPages:
             return _Authors()
         histories = await self._links.histories(principal, [link.code for link in page.links], SEARCHED_CHANGES)
         creators = Counter(history.created_by for history in histories.values() if history.created_by)
-        changers = Counter(name for history in histories.values() for name in _who_changed_urls(history))
+        domain = target_url.normalise_domain(view.domain)
+        changers = Counter(name for history in histories.values() for name in _who_set_domain(history, domain))
         return _Authors(creators.most_common(), changers.most_common())
 
     async def _message(
@@ -400,9 +404,10 @@ class ListPages:
         return []
 
 
-def _who_changed_urls(history: LinkHistory) -> Sequence[str]:
-    """Return the authors of those changes in `history` that set the target, or the target after expiry."""
-    return sorted({each.changed_by for each in history.changes if each.changed_by and URL_FIELDS & each.fields.keys()})
+def _who_set_domain(history: LinkHistory, domain: str) -> Sequence[str]:
+    """Return who has changed the target, or the target after expiry, to a URL on this domain or a subdomain."""
+    urls = ((each.changed_by, each.fields[name][1]) for each in history.changes for name in URL_FIELDS & {*each.fields})
+    return sorted({by for by, url in urls if by and url and f".{target_url.domain_of(url)}".endswith(f".{domain}")})
 
 
 def _restored_code(request: Request) -> str | None:

@@ -155,7 +155,7 @@ class ListView:
 
     @property
     def by_last_change(self) -> "ListView":
-        """A view that begins with the links that were just changed. It keeps only filters that no change affects."""
+        """The view sorted by last change, without the filters that a change can affect."""
         return dataclasses.replace(self, q="", tag="", state="", domain="", target="", sort=CHANGED)
 
     def _midnight(self, day: date | None) -> datetime | None:
