@@ -50,10 +50,10 @@ class BulkChange:
         """
         if isinstance(self.target, Unchanged):
             return link.target
+        if self.only_host and not is_http(link.target):
+            return link.target
         if self.only_host:
-            return (
-                _with_parts_of(link, self.target, _copy_all_after_host, "url") if is_http(link.target) else link.target
-            )
+            return _with_parts_of(link, self.target, _copy_all_after_host, "url")
         copy = copy_query_and_fragment if self.keep_parameters else copy_utm_parameters
         return _with_parts_of(link, self.target, copy, "url")
 

@@ -6,6 +6,7 @@ from urllib.parse import parse_qsl, quote
 
 EXPORTED_UTM_PARAMETERS = "utm_source", "utm_medium", "utm_campaign"
 
+_ORIGIN = re.compile(r"^[^:]+:/*[^/?#]*")
 _CONTROL_CHARACTER = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 
@@ -74,9 +75,9 @@ def without_copied_utm_parameters(source: str, url: str) -> str | None:
 
 
 def split_origin(url: str) -> tuple[str, str]:
-    """Split a normalised HTTP or HTTPS URL before its path: `https://example.com` and `/page?a=1`."""
-    start = url.index("/", url.index("//") + 2)
-    return url[:start], url[start:]
+    """Split an HTTP or HTTPS URL after its host and port: `https://example.com` and `/page?a=1`."""
+    rest = _ORIGIN.sub("", url)
+    return url.removesuffix(rest), rest
 
 
 def copy_query_and_fragment(source: str, url: str) -> str:

@@ -9,6 +9,7 @@ import pytest
 from tests.web.api import created, problem
 from tests.web.dashboard.pages import change, follow, found, hidden_fields, shorten, text_of
 from urlshortener.links import service
+from urlshortener.links.url_parameters import split_origin
 from urlshortener.web.dashboard.links import target_form
 
 CHANGES = "/api/v1/urls/changes"
@@ -352,3 +353,8 @@ async def test_the_preview_warns_if_the_paths_would_be_lost(
     assert warning in preview.text
     again = await confirm(browser, preview, "new.example", only_host="on")
     assert "The preview was out of date" in again.text and await location(shortener, "other") == OLD
+
+
+@pytest.mark.parametrize("rest", ["", "/", "?next=/a", "#/a", "/a//b"])
+def test_a_url_is_split_after_its_host_even_without_a_path(rest: str) -> None:
+    assert split_origin(f"https://[2001:db8::1]:81{rest}") == ("https://[2001:db8::1]:81", rest)
