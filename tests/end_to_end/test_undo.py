@@ -147,7 +147,7 @@ def test_a_repaired_link_is_enabled_in_the_result(chromium: Browser, system: Sys
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/activity/undo?{query}")
         page.get_by_role("button", name="Undo your changes").click()
-        page.get_by_label(f"Select {code}").check()
+        page.get_by_label(f"Enable: {code}").check()
         check_accessibility(page)
         page.get_by_role("button", name="Enable the selected links").click()
         expect(page.get_by_text("Enabled 1 link.")).to_be_visible()
