@@ -1,19 +1,23 @@
 """The forms that change where links lead, in a real browser (Chromium)."""
 
 import httpx
-from playwright.sync_api import Browser, expect
+from playwright.sync_api import Browser, Page, expect
 
 from tests.end_to_end.browser import check_accessibility, new_page, pages_of, sign_in
 from tests.end_to_end.client import create_link
 from tests.end_to_end.systems import WITH_KEY, System
 
 
+def open_target_form(page: Page, system: System, code: str) -> None:
+    sign_in(page, system)
+    page.get_by_label(f"Select {code}").check()
+    page.get_by_role("button", name="Change target").click()
+
+
 def test_a_prefilled_target_does_not_count_as_unsaved_input(chromium: Browser, system: System) -> None:
     code = create_link(system, "https://old.example/")
     with new_page(chromium) as page:
-        sign_in(page, system)
-        page.get_by_label(f"Select {code}").check()
-        page.get_by_role("button", name="Change target").click()
+        open_target_form(page, system, code)
         expect(page.get_by_label("New target")).to_have_value("https://old.example/")
         page.get_by_role("link", name="Cancel").click()  # Playwright would dismiss a confirmation
         expect(page.get_by_label("New target")).to_be_hidden()
@@ -22,9 +26,7 @@ def test_a_prefilled_target_does_not_count_as_unsaved_input(chromium: Browser, s
 def test_the_preview_follows_the_checkbox_for_the_host(chromium: Browser, system: System) -> None:
     code = create_link(system, "https://old.example/guide?page=2")
     with new_page(chromium) as page:
-        sign_in(page, system)
-        page.get_by_label(f"Select {code}").check()
-        page.get_by_role("button", name="Change target").click()
+        open_target_form(page, system, code)
         page.get_by_label("New target").fill("new.example")
         page.keyboard.press("Enter")
         expect(page.get_by_text("The paths of the old targets will be removed.")).to_be_visible()
