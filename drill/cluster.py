@@ -175,6 +175,16 @@ class Cluster:
                     return ask(member)
         raise AssertionError("no RabbitMQ node answers")
 
+    def restart(self, member: Member) -> None:
+        """Stop a server gracefully, start it again at once, and wait until the cluster is healthy."""
+        member.stays_down = True
+        try:
+            member.stop_or_kill(self._log)
+            member.launch()
+        finally:
+            member.stays_down = False
+        self.wait_until_healthy()
+
     def node(self, address: str) -> Sequence[Member]:
         """All servers of a node."""
         return [member for member in self.members if member.address == address and member is not self.epmd]

@@ -421,13 +421,7 @@ def _dies_before_it_responds(cluster: Cluster, rng: random.Random) -> str:
 def _rolling(members: Callable[[Cluster], Sequence[Member]], what: str) -> Fault:
     def inject(cluster: Cluster, rng: random.Random) -> str:
         for member in members(cluster):
-            member.stays_down = True
-            member.stop()
-            member.stays_down = False
-            member.restart_seconds, usual = 0.0, member.restart_seconds
-            wait_for(lambda: member.is_running, f"{member} has restarted", 10)  # noqa: B023
-            member.restart_seconds = usual
-            cluster.wait_until_healthy()
+            cluster.restart(member)
         return what
 
     return Fault(what, "restarted one by one", inject, 90)

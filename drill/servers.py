@@ -86,6 +86,7 @@ class Member(Server):
 
     restart_seconds = RESTART_SECONDS
     start_seconds = RECOVERY_SECONDS
+    must_stop_in_time = False
 
     def __init__(self, role: str, address: str, port: int) -> None:
         self.role, self.address, self.port = role, address, port
@@ -103,6 +104,20 @@ class Member(Server):
             self.ended_at = now
         elif not self.stays_down and now - self.ended_at >= self.restart_seconds:
             self.launch()
+
+    def stop_or_kill(self, log: Callable[[str], None]) -> None:
+        """Stop the server gracefully. After the time limit, log a warning and kill it, as Kubernetes would.
+
+        Redis does not stop while it writes its first append-only file. Patroni sometimes waits forever for its logging
+        thread, after PostgreSQL has stopped.
+        """
+        try:
+            self.stop()
+        except AssertionError as error:
+            if self.must_stop_in_time:
+                raise
+            log(f"warning: killing {self}. {error}")
+            self.kill()
 
     def _answers(self) -> bool:
         with contextlib.suppress(OSError), socket.create_connection((self.address, self.port), timeout=1):
@@ -335,13 +350,6 @@ class Redis(Member):
     def _command(self) -> Sequence[str]:
         return ["redis-server", str(self._settings)]
 
-    def stop(self) -> None:
-        """Stop Redis, or kill it after the time limit: it does not stop while it writes its first append-only file."""
-        try:
-            super().stop()
-        except AssertionError:
-            self.kill()
-
     def ask(self, *command: str) -> Any:
         with redis.Redis(self.address, 6379, password=PASSWORD, socket_timeout=5, decode_responses=True) as client:
             return client.execute_command(*command)
@@ -397,6 +405,8 @@ class Sentinel(Member):
 
 class Service(Member):
     """A shortener or analytics process."""
+
+    must_stop_in_time = True
 
     def __init__(self, command: str, address: str, settings: Mapping[str, str]) -> None:
         super().__init__(command, address, {"shortener": 8080, "analytics": 8081}[command])
