@@ -1,6 +1,7 @@
 """Undoes the changes that somebody made to one field of many links in a time range, such as a mistaken bulk change.
 
-Unlike `bulk_undo.py`, it keeps what the same person or key did later, and it never changes a URL.
+Unlike `bulk_undo.py`, it keeps what the same person or key did later. It has no preview, so it restores targets only
+for admins who undo their own changes.
 """
 
 from collections import defaultdict
@@ -45,9 +46,10 @@ class ChangeRange:
     since: datetime
     until: datetime
 
-    @property
-    def can_be_undone(self) -> bool:
-        """False for URL changes. Also false for a bulk undo, because reversing it could enable an intruder's links."""
+    def can_be_undone_by(self, admin: Principal) -> bool:
+        """False for the URL changes of others, and for a bulk undo: reversing it could enable an intruder's links."""
+        if self.field == "target":
+            return self.author == admin.name
         return self.field in _FIELDS and bool(self.author) and not self.author.startswith(UNDO_NAME_PREFIX)
 
     def includes(self, change: LinkChange) -> bool:
@@ -79,7 +81,7 @@ class RangeUndo:
 
     links: LinkService
     admin: Principal
-    change_range: ChangeRange  # `can_be_undone` must be true
+    change_range: ChangeRange  # `can_be_undone_by(admin)` must be true
     own_hosts: OwnHosts
     now: datetime
 
@@ -130,7 +132,7 @@ class RangeUndo:
     async def _write(self, change: LinkChange, link: Link, history: LinkHistory) -> bool:
         """Write the old value. Return False if the link must be skipped instead. Raises _Blocked."""
         if self.change_range.field != "deleted_at":
-            undo = plan_reversal(change, link, history, self.now).change
+            undo = self._plan(change, link, history)
             if not link.is_deleted:
                 self._check_domains(link, undo)
             if undo == NO_CHANGE or self._may_reactivate_hijack(link, replace(link, **undo.values), history):
@@ -144,6 +146,11 @@ class RangeUndo:
         else:  # this fails if somebody has edited the link since it was restored
             await self.links.delete(self.admin, link.code, version=change.version)
         return True
+
+    def _plan(self, change: LinkChange, link: Link, history: LinkHistory) -> Change:
+        if self.change_range.field == "target":  # `plan_reversal` would not trust a URL that the admin has set
+            return Change(target=change.fields["target"][0])
+        return plan_reversal(change, link, history, self.now).change
 
     def _check_domains(self, link: Link, undo: Change) -> None:
         if domains := self.links.blocked_domains_added_by(link, undo):

@@ -78,7 +78,7 @@ async def test_the_links_of_a_row_can_be_shown_one_by_one(
 
 
 @pytest.mark.parametrize("field", ["target", "expired_url"])
-async def test_changes_of_urls_are_never_combined(
+async def test_targets_after_expiry_and_changes_of_several_fields_are_not_combined(
     browser: httpx.AsyncClient, links: Links, clock: Clock, field: str
 ) -> None:
     await create(links, clock, *CODES[:5])

@@ -1,8 +1,6 @@
 """A combined row of the page "Activity" can be undone without the later actions of its author."""
 
 import asyncio
-import html
-import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -12,35 +10,28 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.dashboard.pages import follow, text_of
-from tests.web.dashboard.undo import COLLEAGUE, EVIL, INTRUDER, NO_HOSTS, confirm, create, live_links, preview
+from tests.web.dashboard.undo import (
+    COLLEAGUE,
+    EVIL,
+    INTRUDER,
+    NO_HOSTS,
+    UNDO_ROW,
+    Form,
+    confirm,
+    create,
+    forms_of,
+    live_links,
+    preview,
+    send,
+)
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import NO_CHANGE, Change
 from urlshortener.principal import ADMIN, Principal
 
-PATH = "/ui/activity/undo-row"
 CODES = [f"link{number}" for number in range(5)]
 DISABLE, DELETE = BulkChange(enabled=False), BulkChange(delete=True)
 END = datetime(2099, 1, 1, tzinfo=UTC)
-
-Form = tuple[str, Mapping[str, list[str]]]
-
-
-def forms_of(page: httpx.Response) -> list[Form]:
-    """Return the URL and the fields of each form that undoes a row, newest first."""
-    forms: list[Form] = []
-    for url, content in re.findall(rf'method="post" action="({PATH}[^"]*)"(.*?)</form>', page.text, re.DOTALL):
-        fields: dict[str, list[str]] = {}
-        for name, value in re.findall(r'name="(\w+)" value="([^"]*)"', content):
-            fields.setdefault(name, []).append(html.unescape(value))
-        forms.append((html.unescape(url), fields))
-    return forms
-
-
-async def send(browser: httpx.AsyncClient, form: Form) -> httpx.Response:
-    """Send a form, and that of each page that shows the progress."""
-    page = await browser.post(form[0], data=form[1], follow_redirects=True)
-    return await send(browser, forms_of(page)[0]) if "<progress" in page.text else page
 
 
 async def change_all(
@@ -273,12 +264,18 @@ async def test_a_link_that_was_deleted_again_stays_deleted(
 
 @pytest.mark.parametrize(
     "fields",
-    [{"field": "target"}, {"author": "undo by admin"}, {"since": "soon"}, {"until": "9999-12-31T23:59:59.999999Z"}],
+    [
+        {"field": "target", "author": INTRUDER.name},
+        {"field": "expired_url"},
+        {"author": "undo by admin"},
+        {"since": "soon"},
+        {"until": "9999-12-31T23:59:59.999999Z"},
+    ],
 )
 async def test_an_invalid_form_is_rejected(browser: httpx.AsyncClient, fields: Mapping[str, str]) -> None:
     valid = {"author": "admin", "field": "enabled", "since": END.isoformat(), "until": END.isoformat()}
-    assert (await browser.post(PATH, data=valid)).status_code == 303
-    assert "The form is not complete." in text_of(await browser.post(PATH, data={**valid, **fields}))
+    assert (await browser.post(UNDO_ROW, data=valid)).status_code == 303
+    assert "The form is not complete." in text_of(await browser.post(UNDO_ROW, data={**valid, **fields}))
 
 
 @pytest.mark.parametrize("change", [DISABLE, DELETE, BulkChange(expires_at=END), BulkChange(add_tags=("b",))])

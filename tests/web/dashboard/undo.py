@@ -15,10 +15,12 @@ from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
 
 GOOD, EVIL = "https://example.com/", "https://evil.example/"
-UNDO = "/ui/activity/undo"
+UNDO, UNDO_ROW = "/ui/activity/undo", "/ui/activity/undo-row"
 INTRUDER = Principal("key ci", Role.EDITOR)
 COLLEAGUE = replace(INTRUDER, name="bo@example.org")
 NO_HOSTS = OwnHosts((), ())
+
+Form = tuple[str, Mapping[str, list[str]]]
 
 
 async def create(links: Links, clock: Clock, *codes: str, by: Principal = ADMIN) -> datetime:
@@ -40,6 +42,23 @@ async def confirm(browser: httpx.AsyncClient, page: httpx.Response) -> httpx.Res
             data.setdefault(name, []).append(html.unescape(value))
         page = await browser.post(html.unescape(form[1]), data=data, follow_redirects=True)
     return page
+
+
+def forms_of(page: httpx.Response) -> list[Form]:
+    """Return the URL and the fields of each form that undoes a row, newest first."""
+    forms: list[Form] = []
+    for url, content in re.findall(rf'method="post" action="({UNDO_ROW}[^"]*)"(.*?)</form>', page.text, re.DOTALL):
+        fields: dict[str, list[str]] = {}
+        for name, value in re.findall(r'name="(\w+)" value="([^"]*)"', content):
+            fields.setdefault(name, []).append(html.unescape(value))
+        forms.append((html.unescape(url), fields))
+    return forms
+
+
+async def send(browser: httpx.AsyncClient, form: Form) -> httpx.Response:
+    """Send a form, and that of each page that shows the progress."""
+    page = await browser.post(form[0], data=form[1], follow_redirects=True)
+    return await send(browser, forms_of(page)[0]) if "<progress" in page.text else page
 
 
 async def live_links(links: Links, *codes: str) -> Mapping[str, Link]:

@@ -74,7 +74,7 @@ class RowUndo:
         fields = await read_fields(request)
         form, progress = dict(fields), Progress.read(fields)
         own_hosts = self._public_url.own_hosts(request.scope)
-        undo = RangeUndo(self._links, principal, _read_range(form), own_hosts, self._now())
+        undo = RangeUndo(self._links, principal, _read_range(form, principal), own_hosts, self._now())
         step = await undo.step(parse_change_cursor(form.get("cursor", "")))
         progress = progress.after(step)
         if step.next is None:
@@ -104,11 +104,11 @@ def _find_blocked_domain(links: LinkService, text: str) -> str:
     return ""
 
 
-def _read_range(form: Mapping[str, str]) -> ChangeRange:
+def _read_range(form: Mapping[str, str], admin: Principal) -> ChangeRange:
     """Raises InvalidBody."""
     with suppress(KeyError, ValueError, OverflowError):
         since, until = (datetime.fromisoformat(form[name]).astimezone(UTC) for name in ("since", "until"))
         changes = ChangeRange(form["author"], form["field"], since, until)
-        if changes.can_be_undone and since.year in YEARS and until.year in YEARS:
+        if changes.can_be_undone_by(admin) and since.year in YEARS and until.year in YEARS:
             return changes
     raise InvalidBody(Message("The form is not complete."))

@@ -9,6 +9,7 @@ from typing import Any
 from urlshortener.accounts.history import AccountChange
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkChange
 from urlshortener.links.range_undo import ChangeRange
+from urlshortener.links.url_parameters import common_new_origin, common_new_url, split_origin
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.change_descriptions import count_that_fit
 
@@ -19,8 +20,10 @@ _MAX_PAUSE_OF_CREATIONS, _MAX_PAUSE_OF_CHANGES = timedelta(minutes=2), timedelta
 _MAX_ENTRIES = 250  # on a page; this limits its time and its memory, because an entry can need 100 kB
 
 _CREATED = Message("created %(link)s")
-# Changes of a URL are never combined, because each of them may be a hijack.
+# A change of a URL may be a hijack, so it is combined only if the row can show the new value of all links.
+_TARGET_CHANGED = Message("changed the target of %(link)s")
 _ACTIONS = {
+    ("target", True): _TARGET_CHANGED,
     ("enabled", False): Message("disabled %(link)s"),
     ("enabled", True): Message("enabled %(link)s"),
     ("deleted_at", True): Message("deleted %(link)s"),
@@ -55,6 +58,7 @@ class LinkRow:
 
     entries: Sequence[ActivityEntry]  # newest first
     action: str = ""  # what was done, with the placeholder `link` for the number of links; empty for a single entry
+    new_url: str = ""  # the target or the origin that all links got, if their targets were changed
     may_continue: bool = False  # whether the next page may have more such entries
 
     @property
@@ -141,9 +145,24 @@ def _rows_of(entries: Sequence[Entry], zone: tzinfo, *, shows_each: bool) -> lis
 
 def _combine(run: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
     """Return one row for entries that belong together, or a row for each if there are only a few."""
-    if len({entry.code for entry in run}) > _NAMED_LINKS and (action := _action(run[0].change)):
-        return [LinkRow(run, _tag_action(run) or action)]
-    return [LinkRow([entry]) for entry in run]
+    action = _action(run[0].change) if len({entry.code for entry in run}) > _NAMED_LINKS else ""
+    if action == _TARGET_CHANGED:
+        return _combine_targets(run)
+    return [LinkRow(run, _tag_action(run) or action)] if action else _row_for_each(run)
+
+
+def _combine_targets(run: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
+    """Return one row if all links got the same target, or only the same host. Otherwise, return a row for each."""
+    changes = [entry.change.fields["target"] for entry in run]
+    if url := common_new_url(changes):
+        return [LinkRow(run, _TARGET_CHANGED, url)]
+    if origin := common_new_origin(changes):
+        return [LinkRow(run, Message("changed the host in the targets of %(link)s"), origin)]
+    return _row_for_each(run)
+
+
+def _row_for_each(entries: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
+    return [LinkRow([entry]) for entry in entries]
 
 
 def _tag_action(run: Sequence[ActivityEntry]) -> str:
@@ -163,9 +182,14 @@ def _belong_together(later: ActivityEntry, earlier: ActivityEntry, zone: tzinfo)
         later.change.changed_by == earlier.change.changed_by
         and pause <= (_MAX_PAUSE_OF_CHANGES if later.change.fields else _MAX_PAUSE_OF_CREATIONS)
         and _action(later.change) == _action(earlier.change)
+        and _new_origin(later.change) == _new_origin(earlier.change)
         and (not pause or later.change.changed_tags == earlier.change.changed_tags)
         and _day(later, zone) == _day(earlier, zone)
     )
+
+
+def _new_origin(change: LinkChange) -> str:
+    return split_origin(change.fields["target"][1])[0] if "target" in change.fields else ""
 
 
 def _action(change: LinkChange) -> str:
