@@ -1,5 +1,7 @@
 """The forms that change where links lead, in a real browser (Chromium)."""
 
+import re
+
 import httpx
 from playwright.sync_api import Browser, Page, expect
 
@@ -52,6 +54,37 @@ def test_the_checkbox_for_the_campaign_appears_with_a_target_after_expiry(chromi
         expect(page.get_by_text("Saved.")).to_be_visible()
     link = httpx.get(f"{system.shortener}/api/v1/urls/{code}", headers=WITH_KEY).json()
     assert link["expired_url"] == "https://example.com/video?utm_source=flyer"
+
+
+def test_the_settings_show_when_the_target_after_expiry_begins(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://example.com/event")
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
+        page.get_by_text("Start and expiry dates").click()
+        later_target = page.get_by_label("Target after expiry")
+        later_target.fill("example.com/video")
+        page.get_by_label("Valid until").fill("2099-02-28")
+        expect(later_target).to_have_accessible_description("Used from March 1, 2099.")
+        page.get_by_label("Expiry time").fill("18:30")
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_text("Saved.")).to_be_visible()
+        expect(later_target).to_have_accessible_description(re.compile(r"Used from February 28, 2099.* 18:30\."))
+        page.get_by_label("Remove both dates").check()
+        expect(later_target).to_have_accessible_description(re.compile("If this is empty"))
+
+
+def test_the_list_shows_when_the_target_after_expiry_begins(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://example.com/event")
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.get_by_label(f"Select {code}").check()
+        page.get_by_text("Expiry or later target").click()
+        form = page.locator("#selected")
+        form.get_by_label("Valid until").fill("2099-12-31")
+        form.get_by_label("Target after expiry").fill("example.com/video")
+        expect(form.get_by_text("Used from January 1, 2100.")).to_be_visible()
+        check_accessibility(page)
 
 
 def test_the_example_follows_the_choice_for_parameters_without_scripts(chromium: Browser, system: System) -> None:

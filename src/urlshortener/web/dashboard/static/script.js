@@ -75,6 +75,7 @@ function prepare(root) {
   highlightMatches();
   showSelection();
   showShortcuts();
+  showStartsOfExpiredUrls(root);
   for (const notice of root.querySelectorAll("[data-assumed-origin]")) notice.hidden = notice.dataset.assumedOrigin === location.origin;
 }
 
@@ -829,6 +830,23 @@ function showTarget(form) {
 
 document.addEventListener("input", ({ target }) => {
   if (target.matches("#url, [name^=utm_]") && target.form?.querySelector("[data-target]")) showTarget(target.form);
+});
+
+// "Valid until" is the last day of the old target, but people often enter the first day of the new one. So show both.
+function showStartsOfExpiredUrls(root) {
+  for (const url of root.querySelectorAll("#expired_url, #expired-url")) {
+    const { end, expires_at: date = end, expires_at_time: time, remove_dates: removal } = url.form.elements;
+    const start = new Date(`${date.value}T${time?.value || "24:00"}Z`); // in UTC, so that no zone is converted
+    const format = { dateStyle: "long", timeStyle: time?.value ? "short" : undefined, hourCycle: "h23", timeZone: "UTC" };
+    const text = texts().usedFrom.replace("{}", start.toLocaleString(document.documentElement.lang, format));
+    const hint = document.getElementById(`${url.id}-hint`);
+    hint.dataset.usual ??= hint.textContent;
+    hint.textContent = url.value.trim() && start.getTime() > 0 && !removal?.checked ? text : hint.dataset.usual;
+  }
+}
+
+document.addEventListener("input", ({ target }) => {
+  if (target.matches("[name^=expire], [name=remove_dates], #end")) showStartsOfExpiredUrls(target.form);
 });
 
 // "Use again" fills in the fields without a request, because "Shorten" would be ignored until the response arrives.
