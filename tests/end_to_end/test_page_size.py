@@ -1,6 +1,7 @@
 """How many bytes a browser with an empty cache transfers for a page, with headers, styles, scripts and images."""
 
 import random
+import string
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from datetime import date, timedelta
@@ -203,6 +204,30 @@ def test_a_first_visit_transfers_at_most_60_kb(chromium: Browser, system: System
         sizes = {url: bytes_of_first_visit(page, url) for url in urls}
     assert max(sizes.values()) <= MAX_BYTES, sizes
     assert all(size > 15_000 for url, size in sizes.items() if "/ui" in url), "the scripts must be included"
+
+
+def test_combined_changes_of_targets_transfer_at_most_60_kb(chromium: Browser, system: System) -> None:
+    rng = random.Random(0)
+
+    def noise(length: int, characters: str = string.ascii_lowercase + string.digits) -> str:
+        return "".join(rng.choices(characters, k=length))
+
+    with chromium.new_context(timezone_id="UTC") as context:
+        page = context.new_page()
+        sign_in(page, system)
+        save_largest_logo(page, system)
+        page.get_by_role("button", name="日本語").click()
+        expect(page.locator("html")).to_have_attribute("lang", "ja")
+        with httpx.Client(base_url=system.shortener, headers=WITH_KEY, timeout=10) as client:
+            for path_length, characters in [(1, "a"), (175, string.ascii_letters + "'&")]:
+                for _ in range(21):
+                    codes = [create_link(system, f"https://{noise(6)}.example/") for _ in range(4)]
+                    change = {"url": f"https://{noise(6)}.example/{noise(path_length, characters)}"}
+                    for code in codes:
+                        client.patch(f"/api/v1/urls/{code}", json=change).raise_for_status()
+                size = bytes_of_first_visit(page, f"{pages_of(system)}/ui/activity")
+                assert page.locator("[name=origin]").count() > 0
+                assert size <= MAX_BYTES
 
 
 def test_a_reload_does_not_compress_a_page_that_another_site_has_opened(chromium: Browser, system: System) -> None:

@@ -1,7 +1,7 @@
 """Undoes the changes that somebody made to one field of many links in a time range, such as a mistaken bulk change.
 
-Unlike `bulk_undo.py`, it keeps what the same person or key did later. It has no preview, so it restores targets only
-for admins who undo their own changes.
+Unlike `bulk_undo.py`, it keeps what the same person or key did later. It has no preview, so it restores a target
+only if the admin has seen its host.
 """
 
 from collections import defaultdict
@@ -18,9 +18,10 @@ from urlshortener.links.link import NO_CHANGE, Change, Link, added_redirects
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import SEARCHED_CHANGES, find_earlier_urls, is_undone, plan_reversal
 from urlshortener.links.service import LinkService
+from urlshortener.links.url_parameters import split_origin
 from urlshortener.principal import Principal
 
-_FIELDS = frozenset({"enabled", "deleted_at", "expires_at", "tags", "title"})
+_FIELDS = frozenset({"enabled", "deleted_at", "expires_at", "tags", "target", "title"})
 _CHANGES_PER_STEP = 50
 
 
@@ -45,11 +46,13 @@ class ChangeRange:
     field: str
     since: datetime
     until: datetime
+    origins: Sequence[str] = ()  # an old target is restored only if it has one of these origins
 
-    def can_be_undone_by(self, admin: Principal) -> bool:
-        """False for the URL changes of others, and for a bulk undo: reversing it could enable an intruder's links."""
-        if self.field == "target":
-            return self.author == admin.name
+    @property
+    def can_be_undone(self) -> bool:
+        """False for an earlier undo, because reversing it could activate an intruder's links."""
+        if self.field == "target" and not self.origins:
+            return False
         return self.field in _FIELDS and bool(self.author) and not self.author.startswith(UNDO_NAME_PREFIX)
 
     def includes(self, change: LinkChange) -> bool:
@@ -76,12 +79,13 @@ class RangeUndo:
     """Undoes a ChangeRange in short steps, each of which can be repeated. Raises Forbidden or Unavailable.
 
     A link is skipped if the field was changed again, if its old value is no longer allowed, or if it would redirect
-    again after the author has changed its URL. Admins are trusted with their own changes of URLs.
+    again after the author has changed its URL. It is also skipped if its old target has another origin than those of
+    the range, or comes from an earlier change by the author. Admins are trusted with their own changes of URLs.
     """
 
     links: LinkService
     admin: Principal
-    change_range: ChangeRange  # `can_be_undone_by(admin)` must be true
+    change_range: ChangeRange  # `can_be_undone` must be true
     own_hosts: OwnHosts
     now: datetime
 
@@ -137,7 +141,7 @@ class RangeUndo:
                 self._check_domains(link, undo)
             if undo == NO_CHANGE or self._may_reactivate_hijack(link, replace(link, **undo.values), history):
                 return False
-            await self.links.update(self.admin, link.code, undo, self.own_hosts, version=link.version)
+            await self.links.update(self._writer, link.code, undo, self.own_hosts, version=link.version)
         elif link.is_deleted:
             self._check_domains(link, NO_CHANGE)
             if self._may_reactivate_hijack(link, replace(link, deleted_at=None), history):
@@ -148,16 +152,31 @@ class RangeUndo:
         return True
 
     def _plan(self, change: LinkChange, link: Link, history: LinkHistory) -> Change:
-        if self.change_range.field == "target":  # `plan_reversal` would not trust a URL that the admin has set
-            return Change(target=change.fields["target"][0])
-        return plan_reversal(change, link, history, self.now).change
+        if self.change_range.field != "target":
+            return plan_reversal(change, link, history, self.now).change
+        old = change.fields["target"][0]
+        is_trusted = split_origin(old)[0] in self.change_range.origins and not self._may_be_earlier_hijack(history)
+        return Change(target=old) if is_trusted else NO_CHANGE
+
+    def _may_be_earlier_hijack(self, history: LinkHistory) -> bool:
+        """Whether the target before the range may come from another change by the same author."""
+        author, since = self.change_range.author, self.change_range.since
+        earlier = next((each for each in history.changes if "target" in each.fields and each.changed_at < since), None)
+        return author != self.admin.name and (earlier.changed_by == author if earlier else history.next is not None)
+
+    @property
+    def _writer(self) -> Principal:
+        """Restored targets are marked as an undo, so that "Activity" can show them in one row."""
+        is_target = self.change_range.field == "target"
+        return replace(self.admin, name=UNDO_NAME_PREFIX + self.admin.name) if is_target else self.admin
 
     def _check_domains(self, link: Link, undo: Change) -> None:
         if domains := self.links.blocked_domains_added_by(link, undo):
             raise _Blocked(domains)
 
     def _may_reactivate_hijack(self, before: Link, after: Link, history: LinkHistory) -> bool:
-        if self.change_range.author == self.admin.name or not added_redirects(before, after, self.now):
+        is_checked = self.change_range.field == "target"  # by `_plan`
+        if is_checked or self.change_range.author == self.admin.name or not added_redirects(before, after, self.now):
             return False
         earlier_urls = find_earlier_urls(before, history, self.change_range.author)
         return earlier_urls is None or bool(earlier_urls)

@@ -43,32 +43,6 @@ def removed_parts(old: str, new: str) -> list[str]:
     return [*names, fragment] if fragment and "#" not in new else names
 
 
-def common_new_url(changes: Sequence[tuple[str, str]]) -> str | None:
-    """Return the URL that was set in all of these pairs of an old and a new URL, or None if they got different ones.
-
-    Each new URL may also have parameters and a fragment from its old URL. They are not part of the result.
-    """
-    added = {part for old, new in changes for part in {*_parts_after_path(new)}.difference(_parts_after_path(old))}
-    addresses = {split_at_query(new)[0] for _, new in changes}
-    if len(addresses) != 1 or not all(added.issubset(_parts_after_path(new)) for _, new in changes):
-        return None
-    address, query, fragment = split_at_query(changes[0][1])
-    parameters = [part for part in query.split("&") if part in added]
-    return replace_parameters(address, (), parameters) + (fragment if fragment in added else "")
-
-
-def common_new_origin(changes: Sequence[tuple[str, str]]) -> str | None:
-    """Return the origin to which all of these pairs of an old and a new URL have moved without any other change."""
-    origins = {split_origin(new)[0] for _, new in changes}
-    is_rest_unchanged = all(split_origin(old)[1] == split_origin(new)[1] for old, new in changes)
-    return origins.pop() if len(origins) == 1 and is_rest_unchanged else None
-
-
-def _parts_after_path(url: str) -> Sequence[str]:
-    _, query, fragment = split_at_query(url)
-    return [part for part in (*query.split("&"), fragment) if part]
-
-
 def _raw_parameters(url: str, prefix: str) -> Mapping[str, Sequence[str]]:
     _, query, _ = split_at_query(url)
     parts: dict[str, list[str]] = {}

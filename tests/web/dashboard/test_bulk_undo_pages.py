@@ -37,8 +37,9 @@ async def test_the_result_shows_the_restored_targets_and_leads_to_all_changes(
     result = await confirm(browser, await preview(browser, since))
     assert len(re.findall(rf"link\d\d Target: {GOOD}", text_of(result))) == 12
     assert f"prize disabled Target: {GOOD}" in text_of(result).partition("Disabled links")[2]
-    changes = text_of(await browser.get(follow(result, "Show everything that the undo changed")))
-    assert changes.count(f"After: {GOOD}") == 12 and "disabled prize" in changes
+    changes = await browser.get(follow(result, "Show everything that the undo changed"))
+    assert "restored the earlier targets of 12 links" in text_of(changes) and "disabled prize" in text_of(changes)
+    assert text_of(await browser.get(follow(changes, "Show each one"))).count(f"After: {GOOD}") == 12
 
 
 async def test_the_preview_shows_the_current_and_the_restored_value_of_each_field(
@@ -265,3 +266,13 @@ async def test_the_preview_says_why_it_does_not_list_disabled_new_links(
     await change(browser, action="disable", code="prize")
     text = text_of(await preview(browser, since))
     assert "prize" not in text and "leaves out new links that are already disabled" in text
+
+
+async def test_the_confirmation_says_how_many_links_will_be_disabled(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    since = await create(links, clock, "old")
+    await links.service.update(INTRUDER, "old", Change(EVIL), NO_HOSTS)
+    assert "Will be disabled" not in text_of(await preview(browser, since))
+    await create(links, clock, "new", by=INTRUDER)
+    assert "Will be disabled: 1 link Cancel" in text_of(await preview(browser, since))

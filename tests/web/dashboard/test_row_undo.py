@@ -265,7 +265,7 @@ async def test_a_link_that_was_deleted_again_stays_deleted(
 @pytest.mark.parametrize(
     "fields",
     [
-        {"field": "target", "author": INTRUDER.name},
+        {"field": "target"},
         {"field": "expired_url"},
         {"author": "undo by admin"},
         {"since": "soon"},

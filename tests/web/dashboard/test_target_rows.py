@@ -1,5 +1,6 @@
-"""The page "Activity" combines new targets only if this hides no URL, and admins can undo their own."""
+"""The page "Activity" combines new targets only if this hides no URL, and such a row can be undone."""
 
+import re
 from collections.abc import Sequence
 
 import httpx
@@ -7,7 +8,7 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.dashboard.pages import text_of
-from tests.web.dashboard.undo import COLLEAGUE, EVIL, INTRUDER, NO_HOSTS, forms_of, live_links, send
+from tests.web.dashboard.undo import COLLEAGUE, EVIL, INTRUDER, NO_HOSTS, confirm, forms_of, live_links, preview, send
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.link import Change
 from urlshortener.links.validation import NewLink
@@ -29,32 +30,32 @@ async def change_targets(links: Links, clock: Clock, by: Principal = ADMIN) -> N
     clock.advance(minutes=1)
 
 
+@pytest.mark.parametrize("author", [ADMIN, COLLEAGUE])
 @pytest.mark.parametrize(
-    ("change", "row"),
+    ("change", "after"),
     [
-        (BulkChange(NEW), f"changed the target of 60 links After: {NEW}"),
-        (BulkChange(f"{NEW}?a=1#top"), f"changed the target of 60 links After: {NEW}?a=1#top"),
-        (BulkChange(NEW, keep_parameters=True), f"changed the target of 60 links After: {NEW}"),
-        (
-            BulkChange("https://shop.example/", only_host=True),
-            "changed the host in the targets of 60 links After: https://shop.example",
-        ),
+        (BulkChange(NEW), f"{NEW} (links also kept their own parameters)"),
+        (BulkChange(f"{NEW}?utm_source=a#top"), f"{NEW}?utm_source=a#top"),
+        (BulkChange(NEW, keep_parameters=True), f"{NEW} (links also kept their own parameters)"),
+        (BulkChange("https://shop.example/", only_host=True), "https://shop.example/…"),
     ],
 )
 async def test_a_change_of_many_targets_is_one_row_that_can_be_undone(
-    browser: httpx.AsyncClient, links: Links, clock: Clock, change: BulkChange, row: str
+    *, browser: httpx.AsyncClient, links: Links, clock: Clock, change: BulkChange, after: str, author: Principal
 ) -> None:
     codes = [f"link{number:02}" for number in range(60)]
     await create_campaign(links, clock, codes)
     before = await live_links(links, *codes)
-    await links.service.change_many(ADMIN, codes, change, NO_HOSTS)
+    await links.service.change_many(author, codes, change, NO_HOSTS)
     clock.advance(minutes=1)
     page = await browser.get("/ui/activity")
-    assert f"admin {row} /link59 Before: old.example/link59?id=link59" in text_of(page)
+    assert f"of 60 links Before: https://old.example/… After: {after} /link59" in text_of(page)
     [form] = forms_of(page)
     for message in ("Undid the changes to 60 links.", "No links were changed."):
         assert message in text_of(await send(browser, form))
         assert await live_links(links, *codes) == before
+    page = await browser.get("/ui/activity")
+    assert "admin (undo) restored the earlier targets of 60 links" in text_of(page) and forms_of(page) == [form]
 
 
 @pytest.mark.parametrize("other", [EVIL, f"{NEW}/evil", f"{NEW}?next=evil", f"{NEW}#evil"])
@@ -77,14 +78,61 @@ async def test_a_new_path_is_not_hidden_in_a_change_of_hosts(
     assert "evil" in text_of(await browser.get("/ui/activity?name=ci"))
 
 
-async def test_the_targets_that_somebody_else_has_set_are_undone_only_after_a_preview(
+async def test_the_end_of_a_long_url_is_not_hidden(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    await create_campaign(links, clock)
+    for page in ("good", "evil"):
+        await links.service.change_many(INTRUDER, CODES, BulkChange(f"{NEW}/{'a' * 200}/{page}"), NO_HOSTS)
+        clock.advance(minutes=1)
+    assert "evil" in text_of(await browser.get("/ui/activity?name=ci"))
+
+
+async def test_a_parameter_that_all_links_kept_is_shown(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    await links.service.create_many(ADMIN, [NewLink("https://old.example/?v=42", code) for code in CODES], NO_HOSTS)
+    clock.advance(minutes=1)
+    await links.service.change_many(ADMIN, CODES, BulkChange(f"{NEW}?v=42"), NO_HOSTS)
+    assert f"After: {NEW}?v=42 /link4" in text_of(await browser.get("/ui/activity"))
+
+
+async def test_only_targets_on_the_shown_hosts_are_restored(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    codes = [f"link{number}" for number in range(7)]
+    await links.service.create_many(ADMIN, [NewLink(f"https://{code}.example/", code) for code in codes], NO_HOSTS)
+    clock.advance(minutes=1)
+    await links.service.change_many(ADMIN, codes, BulkChange(NEW), NO_HOSTS)
+    clock.advance(minutes=1)
+    page = await browser.get("/ui/activity?name=admin")
+    [before] = re.findall("Before: (.*?) After:", text_of(page))
+    assert "Links whose earlier host is not listed above are skipped." in text_of(page)
+    assert "Undid the changes to 5 links. Skipped: 2 links." in text_of(await send(browser, forms_of(page)[0]))
+    for code, link in (await live_links(links, *codes)).items():
+        assert link.target == (f"https://{code}.example/" if code in before else NEW)
+
+
+@pytest.mark.parametrize(("author", "target"), [(INTRUDER, NEW), (ADMIN, "https://old.example/earlier")])
+async def test_a_target_from_an_earlier_change_by_the_author_is_restored_only_if_that_is_the_admin(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, author: Principal, target: str
+) -> None:
+    await create_campaign(links, clock)
+    await links.service.update(author, "link1", Change("https://old.example/earlier"), NO_HOSTS)
+    clock.advance(minutes=1)
+    await change_targets(links, clock, author)
+    await send(browser, forms_of(await browser.get("/ui/activity"))[0])
+    assert (await links.service.get(ADMIN, "link1")).target == target
+
+
+async def test_the_undo_after_misuse_also_covers_restored_targets(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
     await create_campaign(links, clock)
+    before, since = await live_links(links, *CODES), clock()
     await change_targets(links, clock, INTRUDER)
-    page = await browser.get("/ui/activity?name=ci")
-    assert "key ci changed the target of 5 links" in text_of(page)
-    assert "Undo these and all their later actions" in text_of(page) and not forms_of(page)
+    await send(browser, forms_of(await browser.get("/ui/activity"))[0])
+    clock.advance(minutes=1)
+    await links.service.update(INTRUDER, "link1", Change(EVIL), NO_HOSTS)
+    clock.advance(minutes=1)
+    await confirm(browser, await preview(browser, since))
+    assert await live_links(links, *CODES) == before
 
 
 async def test_links_that_were_changed_again_or_deleted_are_skipped(

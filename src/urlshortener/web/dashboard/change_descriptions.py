@@ -8,7 +8,7 @@ from itertools import accumulate, chain, groupby, starmap, takewhile
 from operator import eq
 from typing import Any
 
-from markupsafe import Markup
+from markupsafe import Markup, escape
 
 from urlshortener.accounts.history import AccountChange, Action
 from urlshortener.links.history import LinkChange
@@ -111,9 +111,13 @@ def count_that_fit(changes: Iterable[tuple[str, str, Mapping[str, tuple[Any, Any
 
 
 def _length_on_page(code: str, author: str, fields: Mapping[str, tuple[Any, Any]]) -> int:
-    values = sum(min(len(str(value)), _MAX_LENGTH) for value in chain(*fields.values()))
+    values = sum(map(_length_of_value, chain(*fields.values())))
     # The code and the name are repeated in URLs and forms.
     return min(values + 2 * (len(code) + len(author.encode())), _MAX_LENGTH_OF_PAGE)
+
+
+def _length_of_value(value: object) -> int:
+    return len(escape(value[:_MAX_LENGTH])) if isinstance(value, str) else min(len(str(value)), _MAX_LENGTH)
 
 
 def _label(field: str, link: str) -> str:

@@ -18,6 +18,7 @@ from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity.cursor import YEARS, format_change_cursor, parse_change_cursor
+from urlshortener.web.dashboard.activity.target_summary import MAX_ORIGINS
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import redirect, show_progress
 from urlshortener.web.public_url import PublicUrl
@@ -74,12 +75,14 @@ class RowUndo:
         fields = await read_fields(request)
         form, progress = dict(fields), Progress.read(fields)
         own_hosts = self._public_url.own_hosts(request.scope)
-        undo = RangeUndo(self._links, principal, _read_range(form, principal), own_hosts, self._now())
+        origins = [value for name, value in fields if name == "origin"][:MAX_ORIGINS]
+        undo = RangeUndo(self._links, principal, _read_range(form, origins), own_hosts, self._now())
         step = await undo.step(parse_change_cursor(form.get("cursor", "")))
         progress = progress.after(step)
         if step.next is None:
             return redirect(f"{ACTIVITY}?{urlencode([*request.query_params.multi_items(), *progress.fields])}")
         state = [*((name, form[name]) for name in _RANGE_FIELDS), ("cursor", format_change_cursor(step.next))]
+        state += [("origin", origin) for origin in origins]
         action = f"{UNDO_ROW}?{request.query_params}"
         title = translate(Message("Undo recent activity"))
         return await show_progress(title, action, [*state, *progress.fields], progress.undone)
@@ -104,11 +107,11 @@ def _find_blocked_domain(links: LinkService, text: str) -> str:
     return ""
 
 
-def _read_range(form: Mapping[str, str], admin: Principal) -> ChangeRange:
+def _read_range(form: Mapping[str, str], origins: Sequence[str]) -> ChangeRange:
     """Raises InvalidBody."""
     with suppress(KeyError, ValueError, OverflowError):
         since, until = (datetime.fromisoformat(form[name]).astimezone(UTC) for name in ("since", "until"))
-        changes = ChangeRange(form["author"], form["field"], since, until)
-        if changes.can_be_undone_by(admin) and since.year in YEARS and until.year in YEARS:
+        changes = ChangeRange(form["author"], form["field"], since, until, origins)
+        if changes.can_be_undone and since.year in YEARS and until.year in YEARS:
             return changes
     raise InvalidBody(Message("The form is not complete."))

@@ -3,27 +3,26 @@
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, timedelta, tzinfo
-from itertools import groupby
+from itertools import accumulate, groupby
 from typing import Any
 
 from urlshortener.accounts.history import AccountChange
 from urlshortener.links.history import ActivityEntry, ChangeCursor, LinkChange
 from urlshortener.links.range_undo import ChangeRange
-from urlshortener.links.url_parameters import common_new_origin, common_new_url, split_origin
 from urlshortener.messages import Message
+from urlshortener.web.dashboard.activity.target_summary import TARGET_CHANGED, TargetSummary, summarise_targets
 from urlshortener.web.dashboard.change_descriptions import count_that_fit
 
 _ROWS_ON_A_PAGE = 20
+_WEIGHT_OF_COMBINED_ROW = 2
 _NAMED_LINKS = 3  # in a combined row; entries are only combined if there are more links than this
 # Between two entries of a row. Changes are undone together, so a row should not combine unrelated ones.
 _MAX_PAUSE_OF_CREATIONS, _MAX_PAUSE_OF_CHANGES = timedelta(minutes=2), timedelta(seconds=5)
 _MAX_ENTRIES = 250  # on a page; this limits its time and its memory, because an entry can need 100 kB
 
 _CREATED = Message("created %(link)s")
-# A change of a URL may be a hijack, so it is combined only if the row can show the new value of all links.
-_TARGET_CHANGED = Message("changed the target of %(link)s")
 _ACTIONS = {
-    ("target", True): _TARGET_CHANGED,
+    ("target", True): TARGET_CHANGED,  # only if `summarise_targets` can describe the changes
     ("enabled", False): Message("disabled %(link)s"),
     ("enabled", True): Message("enabled %(link)s"),
     ("deleted_at", True): Message("deleted %(link)s"),
@@ -58,7 +57,7 @@ class LinkRow:
 
     entries: Sequence[ActivityEntry]  # newest first
     action: str = ""  # what was done, with the placeholder `link` for the number of links; empty for a single entry
-    new_url: str = ""  # the target or the origin that all links got, if their targets were changed
+    targets: TargetSummary | None = None  # if the row combines changes of targets
     may_continue: bool = False  # whether the next page may have more such entries
 
     @property
@@ -74,7 +73,8 @@ class LinkRow:
     def change_range(self) -> ChangeRange:
         """The changes in a combined row. It also includes the rest of a request that continues on another page."""
         newest, oldest = self.entries[0].change, self.entries[-1].change
-        return ChangeRange(newest.changed_by, next(iter(newest.fields), ""), oldest.changed_at, newest.changed_at)
+        field, origins = next(iter(newest.fields), ""), self.targets.before.shown if self.targets else ()
+        return ChangeRange(newest.changed_by, field, oldest.changed_at, newest.changed_at, origins)
 
     @property
     def start(self) -> ChangeCursor:
@@ -124,7 +124,7 @@ async def read_rows(read: ReadEntries, before: ChangeCursor | None, zone: tzinfo
             break
     if has_more and isinstance(rows[-1], LinkRow):
         rows[-1] = replace(rows[-1], may_continue=True)
-    shown = rows[: min(_count_that_fit(rows), _ROWS_ON_A_PAGE)]
+    shown = rows[: _count_that_fit(rows)]
     is_last_page = len(shown) == len(rows) and not has_more
     return ActivityRows(shown, None if is_last_page else shown[-1].cursor)
 
@@ -146,23 +146,12 @@ def _rows_of(entries: Sequence[Entry], zone: tzinfo, *, shows_each: bool) -> lis
 def _combine(run: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
     """Return one row for entries that belong together, or a row for each if there are only a few."""
     action = _action(run[0].change) if len({entry.code for entry in run}) > _NAMED_LINKS else ""
-    if action == _TARGET_CHANGED:
-        return _combine_targets(run)
-    return [LinkRow(run, _tag_action(run) or action)] if action else _row_for_each(run)
-
-
-def _combine_targets(run: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
-    """Return one row if all links got the same target, or only the same host. Otherwise, return a row for each."""
-    changes = [entry.change.fields["target"] for entry in run]
-    if url := common_new_url(changes):
-        return [LinkRow(run, _TARGET_CHANGED, url)]
-    if origin := common_new_origin(changes):
-        return [LinkRow(run, Message("changed the host in the targets of %(link)s"), origin)]
-    return _row_for_each(run)
-
-
-def _row_for_each(entries: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
-    return [LinkRow([entry]) for entry in entries]
+    if action == TARGET_CHANGED:
+        if targets := summarise_targets([entry.change for entry in run]):
+            return [LinkRow(run, targets.action, targets)]
+    elif action:
+        return [LinkRow(run, _tag_action(run) or action)]
+    return [LinkRow([entry]) for entry in run]
 
 
 def _tag_action(run: Sequence[ActivityEntry]) -> str:
@@ -182,14 +171,9 @@ def _belong_together(later: ActivityEntry, earlier: ActivityEntry, zone: tzinfo)
         later.change.changed_by == earlier.change.changed_by
         and pause <= (_MAX_PAUSE_OF_CHANGES if later.change.fields else _MAX_PAUSE_OF_CREATIONS)
         and _action(later.change) == _action(earlier.change)
-        and _new_origin(later.change) == _new_origin(earlier.change)
         and (not pause or later.change.changed_tags == earlier.change.changed_tags)
         and _day(later, zone) == _day(earlier, zone)
     )
-
-
-def _new_origin(change: LinkChange) -> str:
-    return split_origin(change.fields["target"][1])[0] if "target" in change.fields else ""
 
 
 def _action(change: LinkChange) -> str:
@@ -205,12 +189,18 @@ def _day(item: Entry | Row, zone: tzinfo) -> date:
 
 
 def _count_that_fit(rows: Sequence[Row]) -> int:
-    return count_that_fit(map(_shown_values, rows))
+    """A combined row has more texts and forms than a single one, so it counts as several rows."""
+    weights = (_WEIGHT_OF_COMBINED_ROW if isinstance(row, LinkRow) and row.action else 1 for row in rows)
+    by_weight = sum(total <= _ROWS_ON_A_PAGE for total in accumulate(weights))
+    return min(by_weight, count_that_fit(map(_shown_values, rows)))
 
 
 def _shown_values(row: Row) -> tuple[str, str, Mapping[str, tuple[Any, Any]]]:
     """Return the codes, the names and the fields in a row."""
     if isinstance(row, AccountEntry):
         return "", row.change.changed_by + row.change.account, {}
-    change = row.entries[0].change
-    return "".join(entry.code for entry in row.examples), change.changed_by, change.fields
+    change, codes = row.entries[0].change, "".join(entry.code for entry in row.examples)
+    if row.targets is None:
+        return codes, change.changed_by, change.fields
+    origins = {origin: (origin, origin) for origin in row.targets.before.shown}  # the form repeats them
+    return codes, change.changed_by, {**origins, "target": ("", row.targets.after)}
