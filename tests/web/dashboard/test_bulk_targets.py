@@ -243,7 +243,7 @@ async def test_all_links_that_match_get_a_new_target_in_steps(
     assert "match these filters: Tag: sale" in text_of(preview)
     assert text_of(preview).count("Will be:") == 2
     assert "Only the 2 newest links are shown." in text_of(preview)
-    assert "The links that are not shown also lose their other parameters" in text_of(preview)
+    assert "The links that are not shown keep their UTM parameters too. Any other" in text_of(preview)
     progress = await confirm(browser, preview, NEW)
     assert (await change(browser, path, **hidden_fields(progress))).status_code == 303
     for code in ("mail", "print", "radio"):

@@ -105,7 +105,7 @@ async def test_each_of_many_links_keeps_its_campaign(browser: httpx.AsyncClient,
     fields = {"action": "set_expiry", "end": END, "zone": "UTC", "expired_url": VIDEO}
     if is_all:
         question = await change(browser, "/ui/change?tag=event", all="yes", **fields)
-        assert "Each link adds its UTM parameters to that URL." in question.text
+        assert "Each link’s UTM parameters are added to that URL." in question.text
         await change(browser, "/ui/change?tag=event", **hidden_fields(question))
     else:
         await change(browser, "/ui/change", code=codes, **fields)
