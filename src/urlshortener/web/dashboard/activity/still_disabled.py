@@ -37,6 +37,6 @@ async def enable_unchanged(
 
 
 def _may_be_disabled_by_undo(history: LinkHistory) -> bool:
-    """Whether an undo has disabled this link, or this page of its history does not say who did."""
+    """Whether an undo has disabled this link. Also true if the loaded history is too short to tell."""
     name = next((change.changed_by for change in history.changes if "enabled" in change.fields), None)
     return history.next is not None if name is None else name.startswith(UNDO_NAME_PREFIX)

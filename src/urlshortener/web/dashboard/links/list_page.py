@@ -82,7 +82,7 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import local_end
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
-_UNDO_PARAMETERS = "done", "count", "undo", "in_steps"  # with these, another view still offers to undo a change
+_UNDO_PARAMETERS = "done", "count", "undo", "in_steps"  # kept when the view changes, so "Undo" stays available
 _MAX_NAMED_LINKS = 3  # in a message
 _NEW_LINK_AGE = timedelta(minutes=2)  # a younger link has probably not been shared yet
 

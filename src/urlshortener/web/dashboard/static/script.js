@@ -75,7 +75,7 @@ function prepare(root) {
   highlightMatches();
   showSelection();
   showShortcuts();
-  showStartsOfExpiredUrls(root);
+  showUsedFromHints(root);
   for (const notice of root.querySelectorAll("[data-assumed-origin]")) notice.hidden = notice.dataset.assumedOrigin === location.origin;
 }
 
@@ -832,11 +832,11 @@ document.addEventListener("input", ({ target }) => {
   if (target.matches("#url, [name^=utm_]") && target.form?.querySelector("[data-target]")) showTarget(target.form);
 });
 
-// "Valid until" is the last day of the old target, but people often enter the first day of the new one. So show both.
-function showStartsOfExpiredUrls(root) {
+// "Valid until" is the last day of the old target, which is easy to get wrong. So show when the new target begins.
+function showUsedFromHints(root) {
   for (const url of root.querySelectorAll("#expired_url, #expired-url")) {
     const { end, expires_at: date = end, expires_at_time: time, remove_dates: removal } = url.form.elements;
-    const start = new Date(`${date.value}T${time?.value || "24:00"}Z`); // in UTC, so that no zone is converted
+    const start = new Date(`${date.value}T${time?.value || "24:00"}Z`); // parsed and formatted as UTC, so it is unchanged
     const format = { dateStyle: "long", timeStyle: time?.value ? "short" : undefined, hourCycle: "h23", timeZone: "UTC" };
     const text = texts().usedFrom.replace("{}", start.toLocaleString(document.documentElement.lang, format));
     const hint = document.getElementById(`${url.id}-hint`);
@@ -846,7 +846,7 @@ function showStartsOfExpiredUrls(root) {
 }
 
 document.addEventListener("input", ({ target }) => {
-  if (target.matches("[name^=expire], [name=remove_dates], #end")) showStartsOfExpiredUrls(target.form);
+  if (target.matches("[name^=expire], [name=remove_dates], #end")) showUsedFromHints(target.form);
 });
 
 // "Use again" fills in the fields without a request, because "Shorten" would be ignored until the response arrives.
