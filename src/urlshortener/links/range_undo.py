@@ -1,7 +1,7 @@
 """Undoes the changes that somebody made to one field of many links in a time range, such as a mistaken bulk change.
 
-Unlike `bulk_undo.py`, it keeps what the same person or key did later. It has no preview, so it restores a target
-only if the admin has seen its host.
+Unlike `bulk_undo.py`, it keeps what the same person or key did later. It has no preview, so it is more careful with
+old targets.
 """
 
 from collections import defaultdict
@@ -50,7 +50,7 @@ class ChangeRange:
 
     @property
     def can_be_undone(self) -> bool:
-        """False for an earlier undo, because reversing it could activate an intruder's links."""
+        """False for targets without origins, and for an undo: reversing it could activate an intruder's links."""
         if self.field == "target" and not self.origins:
             return False
         return self.field in _FIELDS and bool(self.author) and not self.author.startswith(UNDO_NAME_PREFIX)
@@ -79,8 +79,10 @@ class RangeUndo:
     """Undoes a ChangeRange in short steps, each of which can be repeated. Raises Forbidden or Unavailable.
 
     A link is skipped if the field was changed again, if its old value is no longer allowed, or if it would redirect
-    again after the author has changed its URL. It is also skipped if its old target has another origin than those of
-    the range, or comes from an earlier change by the author. Admins are trusted with their own changes of URLs.
+    again after the author has changed its URL. Admins are trusted with their own changes of URLs.
+
+    An old target is restored only if its origin is in `change_range.origins`. It must also be the link's first target,
+    or one that the admin or an undo has set.
     """
 
     links: LinkService
@@ -159,14 +161,16 @@ class RangeUndo:
         return Change(target=old) if is_trusted else NO_CHANGE
 
     def _may_be_earlier_hijack(self, history: LinkHistory) -> bool:
-        """Whether the target before the range may come from another change by the same author."""
-        author, since = self.change_range.author, self.change_range.since
+        """Whether the target before the range may have been set by somebody else, after the link was created."""
+        since = self.change_range.since
         earlier = next((each for each in history.changes if "target" in each.fields and each.changed_at < since), None)
-        return author != self.admin.name and (earlier.changed_by == author if earlier else history.next is not None)
+        if earlier is None:
+            return history.next is not None
+        return earlier.changed_by != self.admin.name and not earlier.changed_by.startswith(UNDO_NAME_PREFIX)
 
     @property
     def _writer(self) -> Principal:
-        """Restored targets are marked as an undo, so that "Activity" can show them in one row."""
+        """Mark restored targets as an undo. "Activity" then combines them, and `bulk_undo.py` can look past them."""
         is_target = self.change_range.field == "target"
         return replace(self.admin, name=UNDO_NAME_PREFIX + self.admin.name) if is_target else self.admin
 
@@ -175,8 +179,9 @@ class RangeUndo:
             raise _Blocked(domains)
 
     def _may_reactivate_hijack(self, before: Link, after: Link, history: LinkHistory) -> bool:
-        is_checked = self.change_range.field == "target"  # by `_plan`
-        if is_checked or self.change_range.author == self.admin.name or not added_redirects(before, after, self.now):
+        if self.change_range.field == "target":  # `_plan` has already checked it
+            return False
+        if self.change_range.author == self.admin.name or not added_redirects(before, after, self.now):
             return False
         earlier_urls = find_earlier_urls(before, history, self.change_range.author)
         return earlier_urls is None or bool(earlier_urls)

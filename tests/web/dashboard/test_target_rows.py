@@ -37,7 +37,7 @@ async def change_targets(links: Links, clock: Clock, by: Principal = ADMIN) -> N
         (BulkChange(NEW), f"{NEW} (links also kept their own parameters)"),
         (BulkChange(f"{NEW}?utm_source=a#top"), f"{NEW}?utm_source=a#top"),
         (BulkChange(NEW, keep_parameters=True), f"{NEW} (links also kept their own parameters)"),
-        (BulkChange("https://shop.example/", only_host=True), "https://shop.example/…"),
+        (BulkChange("https://shop.example/", only_host=True), "various pages on https://shop.example"),
     ],
 )
 async def test_a_change_of_many_targets_is_one_row_that_can_be_undone(
@@ -49,7 +49,7 @@ async def test_a_change_of_many_targets_is_one_row_that_can_be_undone(
     await links.service.change_many(author, codes, change, NO_HOSTS)
     clock.advance(minutes=1)
     page = await browser.get("/ui/activity")
-    assert f"of 60 links Before: https://old.example/… After: {after} /link59" in text_of(page)
+    assert f"of 60 links Before: various pages on https://old.example After: {after} /link59" in text_of(page)
     [form] = forms_of(page)
     for message in ("Undid the changes to 60 links.", "No links were changed."):
         assert message in text_of(await send(browser, form))
@@ -109,16 +109,27 @@ async def test_only_targets_on_the_shown_hosts_are_restored(
         assert link.target == (f"https://{code}.example/" if code in before else NEW)
 
 
-@pytest.mark.parametrize(("author", "target"), [(INTRUDER, NEW), (ADMIN, "https://old.example/earlier")])
-async def test_a_target_from_an_earlier_change_by_the_author_is_restored_only_if_that_is_the_admin(
-    browser: httpx.AsyncClient, links: Links, clock: Clock, author: Principal, target: str
+@pytest.mark.parametrize("author", [INTRUDER, ADMIN])
+@pytest.mark.parametrize(("earlier_author", "target"), [(INTRUDER, NEW), (ADMIN, "https://old.example/earlier")])
+async def test_a_target_from_an_earlier_change_is_restored_only_if_the_admin_has_set_it(
+    *, browser: httpx.AsyncClient, links: Links, clock: Clock, author: Principal, earlier_author: Principal, target: str
 ) -> None:
     await create_campaign(links, clock)
-    await links.service.update(author, "link1", Change("https://old.example/earlier"), NO_HOSTS)
+    await links.service.update(earlier_author, "link1", Change("https://old.example/earlier"), NO_HOSTS)
     clock.advance(minutes=1)
     await change_targets(links, clock, author)
     await send(browser, forms_of(await browser.get("/ui/activity"))[0])
     assert (await links.service.get(ADMIN, "link1")).target == target
+
+
+async def test_the_same_mistake_can_be_undone_twice(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    await create_campaign(links, clock)
+    for _ in range(2):
+        await change_targets(links, clock, COLLEAGUE)
+        result = text_of(await send(browser, forms_of(await browser.get("/ui/activity"))[0]))
+        assert "Undid the changes to 5 links." in result
+        assert f"Before: {NEW}… After: various pages on https://old.example" in result
+        clock.advance(minutes=1)
 
 
 async def test_the_undo_after_misuse_also_covers_restored_targets(

@@ -73,7 +73,7 @@ class LinkRow:
     def change_range(self) -> ChangeRange:
         """The changes in a combined row. It also includes the rest of a request that continues on another page."""
         newest, oldest = self.entries[0].change, self.entries[-1].change
-        field, origins = next(iter(newest.fields), ""), self.targets.before.shown if self.targets else ()
+        field, origins = next(iter(newest.fields), ""), self.targets.before.origins if self.targets else ()
         return ChangeRange(newest.changed_by, field, oldest.changed_at, newest.changed_at, origins)
 
     @property
@@ -189,7 +189,7 @@ def _day(item: Entry | Row, zone: tzinfo) -> date:
 
 
 def _count_that_fit(rows: Sequence[Row]) -> int:
-    """A combined row has more texts and forms than a single one, so it counts as several rows."""
+    """Return how many rows fit on a page. A combined row has more texts and forms, so it counts as several."""
     weights = (_WEIGHT_OF_COMBINED_ROW if isinstance(row, LinkRow) and row.action else 1 for row in rows)
     by_weight = sum(total <= _ROWS_ON_A_PAGE for total in accumulate(weights))
     return min(by_weight, count_that_fit(map(_shown_values, rows)))
@@ -202,5 +202,5 @@ def _shown_values(row: Row) -> tuple[str, str, Mapping[str, tuple[Any, Any]]]:
     change, codes = row.entries[0].change, "".join(entry.code for entry in row.examples)
     if row.targets is None:
         return codes, change.changed_by, change.fields
-    origins = {origin: (origin, origin) for origin in row.targets.before.shown}  # the form repeats them
-    return codes, change.changed_by, {**origins, "target": ("", row.targets.after)}
+    origins = {origin: (origin, origin) for origin in row.targets.before.origins}  # the form repeats them
+    return codes, change.changed_by, {**origins, "target": (row.targets.before.text, row.targets.after)}
