@@ -362,8 +362,9 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
   const target = document.querySelector(link.matches(".skip-link") ? "main h1" : link.hash);
   if (target.tabIndex < 0) target.tabIndex = -1; // makes a heading focusable
+  target.closest("details")?.setAttribute("open", "");
   target.focus({ preventScroll: true });
-  target.scrollIntoView();
+  (target.closest(".settings details") ?? target).scrollIntoView();
 });
 
 // When a section is opened, its content may be outside the viewport or behind the "Save" button.
