@@ -1,7 +1,7 @@
 """Undoes the changes that somebody made to one field of many links in a time range, such as a mistaken bulk change.
 
-Unlike `bulk_undo.py`, it keeps what the same person or key did later. It has no preview, so it is more careful with
-old targets.
+Unlike `bulk_undo.py`, it keeps what the same person or key did later. It has no preview, so it restores only some
+old targets (see RangeUndo).
 """
 
 from collections import defaultdict
@@ -170,7 +170,7 @@ class RangeUndo:
 
     @property
     def _writer(self) -> Principal:
-        """Mark restored targets as an undo. "Activity" then combines them, and `bulk_undo.py` can look past them."""
+        """The author of the writes. Restored targets are marked as an undo for "Activity" and `bulk_undo.py`."""
         is_target = self.change_range.field == "target"
         return replace(self.admin, name=UNDO_NAME_PREFIX + self.admin.name) if is_target else self.admin
 

@@ -55,7 +55,7 @@ def summarise_targets(changes: Sequence[LinkChange]) -> TargetSummary | None:
 
 
 def _summarise_urls(urls: Sequence[str]) -> UrlSummary:
-    """Name their only page, or their most frequent origins. Long origins are left out, so that none is cut off."""
+    """Describe URLs by their common page, or else by their most frequent origins. Long origins are left out."""
     counts = Counter(split_origin(url)[0] for url in urls)
     origins = [origin for origin, _ in counts.most_common() if len(origin) <= _MAX_ORIGIN_LENGTH][:MAX_ORIGINS]
     has_all_origins = len(origins) == len(counts)
