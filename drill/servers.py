@@ -21,6 +21,7 @@ import redis
 
 from drill.load_generator import API_KEY
 from drill.production_settings import Production
+from tests.local_servers import rabbitmq
 from tests.local_servers.server import Server, ServerMissing
 
 NODES = ("127.0.1.1", "127.0.1.2", "127.0.1.3")
@@ -257,7 +258,8 @@ class Rabbitmq(Member):
 
     def __init__(self, address: str, cookie: str) -> None:
         super().__init__("rabbitmq", address, 5672)
-        self._home, self._data = self._own_folder("home"), self._own_folder("data")
+        self._own_folder("home")
+        self._own_folder("data")
         self._cookie = cookie
         self.node = _erlang_name(address)
         nodes = "\n".join(
@@ -267,34 +269,19 @@ class Rabbitmq(Member):
         common = Production.rendered().with_additions("rabbitmq")
         own = f"listeners.tcp.default = {address}:5672\ndefault_pass = {PASSWORD}\n{nodes}\n"
         settings = own + "".join(f"{name} = {value}\n" for name, value in common.items())
-        (self.folder / "rabbitmq.conf").write_text(settings)
-        (self.folder / "enabled_plugins").write_text("[].\n")
-        (self.folder / "environment.conf").touch()
+        rabbitmq.write_configuration(self.folder, settings)
 
     def _command(self) -> Sequence[str]:
-        return ["/usr/lib/rabbitmq/bin/rabbitmq-server"]
+        return [str(rabbitmq.PROGRAM)]
 
     def _environment(self) -> Mapping[str, str]:
-        interface = self.address.replace(".", ",")
-        quiet = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
         return {
-            "HOME": str(self._home),
+            **rabbitmq.node_environment(self.folder, self.address, self._cookie),
             "ERL_EPMD_PORT": str(EPMD_PORT),
             "RABBITMQ_USE_LONGNAME": "true",
             "RABBITMQ_NODENAME": self.node,
             # Nodes need different ports although their addresses differ, because Erlang does not consider the address.
             "RABBITMQ_DIST_PORT": str(25672 + NODES.index(self.address)),
-            "RABBITMQ_MNESIA_BASE": str(self._data),
-            "RABBITMQ_LOG_BASE": str(self._data),
-            "RABBITMQ_PID_FILE": str(self._data / "pid"),
-            "RABBITMQ_CONFIG_FILE": str(self.folder / "rabbitmq.conf"),
-            "RABBITMQ_CONF_ENV_FILE": str(self.folder / "environment.conf"),
-            "RABBITMQ_ENABLED_PLUGINS_FILE": str(self.folder / "enabled_plugins"),
-            "RABBITMQ_GENERATED_CONFIG_DIR": str(self._data / "config"),
-            "RABBITMQ_FEATURE_FLAGS_FILE": str(self._data / "feature_flags"),
-            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": (
-                f"{quiet} -kernel inet_dist_use_interface {{{interface}}} -setcookie {self._cookie}"
-            ),
         }
 
     def evaluate(self, erlang: str, limit_seconds: float = 15) -> str:

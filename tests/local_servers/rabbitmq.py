@@ -1,6 +1,7 @@
 """A RabbitMQ node that tests can kill, pause and inspect."""
 
 import contextlib
+import functools
 import itertools
 import json
 import secrets
@@ -14,10 +15,52 @@ from tests.local_servers.ports import free_port
 from tests.local_servers.server import Server, ServerMissing
 from tests.local_servers.waiting import wait_until
 
-_PROGRAM = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")  # the one on PATH is a wrapper that switches to another user
+PROGRAM = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")  # the one on PATH is a wrapper that switches to another user
 
 # Use one scheduler thread and no busy waiting, because the node shares two cores with the tested services.
 _QUIET_VM = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
+
+# Erlang tries about 90 folders in turn for each of the 1,000 modules that a node loads. Most modules belong to these
+# libraries, and a node starts in about half the time if they are tried first.
+_MAIN_LIBRARIES = ("kernel", "stdlib", "ssl", "rabbit_common", "inets", "compiler", "ra", "xmerl", "mnesia")
+
+
+def write_configuration(folder: Path, settings: str) -> None:
+    """Write the files of a node without plugins. `settings` is the content of rabbitmq.conf."""
+    (folder / "rabbitmq.conf").write_text(settings)
+    (folder / "enabled_plugins").write_text("[].\n")
+    (folder / "environment.conf").touch()
+    # RabbitMQ moves all available plugins to the front of the search path, even disabled ones. It needs only itself.
+    (folder / "plugins").mkdir()
+    for library in _libraries("rabbit"):
+        (folder / "plugins" / library.name).symlink_to(library)
+
+
+def node_environment(folder: Path, address: str, cookie: str) -> dict[str, str]:
+    """Return the environment of a node, except for its name and ports. It writes to `home` and `data` in its folder."""
+    data = folder / "data"
+    search_first = " ".join(f"-pa {library}/ebin" for library in _libraries(*_MAIN_LIBRARIES))
+    connections = f"-kernel inet_dist_use_interface {{{address.replace('.', ',')}}} -setcookie {cookie}"
+    return {
+        "HOME": str(folder / "home"),
+        "RABBITMQ_MNESIA_BASE": str(data),
+        "RABBITMQ_LOG_BASE": str(data),
+        "RABBITMQ_PID_FILE": str(data / "pid"),
+        "RABBITMQ_CONFIG_FILE": str(folder / "rabbitmq.conf"),
+        "RABBITMQ_CONF_ENV_FILE": str(folder / "environment.conf"),
+        "RABBITMQ_PLUGINS_DIR": str(folder / "plugins"),
+        "RABBITMQ_ENABLED_PLUGINS_FILE": str(folder / "enabled_plugins"),
+        "RABBITMQ_GENERATED_CONFIG_DIR": str(data / "config"),
+        "RABBITMQ_FEATURE_FLAGS_FILE": str(data / "feature_flags"),
+        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": f"{_QUIET_VM} {search_first} {connections}",
+    }
+
+
+@functools.cache
+def _libraries(*names: str) -> list[Path]:
+    """Return the folders of these Erlang libraries, which are named NAME-VERSION."""
+    places = (PROGRAM.resolve().parents[1] / "plugins", Path("/usr/lib/erlang/lib"))
+    return [folder for name in names for place in places for folder in place.glob(f"{name}-*")]
 
 
 class Rabbitmq(Server):
@@ -31,7 +74,7 @@ class Rabbitmq(Server):
     user = "app"
 
     def __init__(self, name: str = "rabbitmq") -> None:
-        if not _PROGRAM.exists() or not shutil.which("erl_call"):
+        if not PROGRAM.exists() or not shutil.which("erl_call"):
             raise ServerMissing("rabbitmq-server")
         super().__init__(name)
         self.port = free_port()
@@ -39,14 +82,13 @@ class Rabbitmq(Server):
         self.node = f"{self.folder.name}@localhost"
         self._names_port, self._nodes_port = free_port(), free_port()
         self._cookie = secrets.token_hex(16)
-        self._home = self._own_folder("home")
-        self._data = self._own_folder("data")
+        self._own_folder("home")
+        self._own_folder("data")
         self._numbers = itertools.count(1)
-        self._write_configuration()
+        write_configuration(self.folder, self._settings())
 
-    def _write_configuration(self) -> None:
-        (self.folder / "rabbitmq.conf").write_text(
-            f"""
+    def _settings(self) -> str:
+        return f"""
 listeners.tcp.default = {self.host}:{self.port}
 default_user = {self.user}
 default_pass = {self.password}
@@ -58,31 +100,17 @@ vm_memory_high_watermark.absolute = 512MiB
 disk_free_limit.absolute = 50MB
 raft.wal_max_size_bytes = 67108864
 """
-        )
-        (self.folder / "enabled_plugins").write_text("[].\n")
-        (self.folder / "environment.conf").touch()
 
     def _command(self) -> Sequence[str]:
-        return [str(_PROGRAM)]
+        return [str(PROGRAM)]
 
     def _environment(self) -> Mapping[str, str]:
-        folder = self.folder
-        addresses = f"-kernel inet_dist_use_interface {{127,0,0,1}} -setcookie {self._cookie}"
         return {
-            "HOME": str(self._home),
+            **node_environment(self.folder, self.host, self._cookie),
             "ERL_EPMD_PORT": str(self._names_port),
             "ERL_EPMD_ADDRESS": self.host,
             "RABBITMQ_NODENAME": self.node,
             "RABBITMQ_DIST_PORT": str(self._nodes_port),
-            "RABBITMQ_MNESIA_BASE": str(self._data),
-            "RABBITMQ_LOG_BASE": str(self._data),
-            "RABBITMQ_PID_FILE": str(self._data / "pid"),
-            "RABBITMQ_CONFIG_FILE": str(folder / "rabbitmq.conf"),
-            "RABBITMQ_CONF_ENV_FILE": str(folder / "environment.conf"),
-            "RABBITMQ_ENABLED_PLUGINS_FILE": str(folder / "enabled_plugins"),
-            "RABBITMQ_GENERATED_CONFIG_DIR": str(self._data / "config"),
-            "RABBITMQ_FEATURE_FLAGS_FILE": str(self._data / "feature_flags"),
-            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": f"{_QUIET_VM} {addresses}",
         }
 
     def _answers(self) -> bool:
