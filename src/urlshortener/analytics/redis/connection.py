@@ -320,6 +320,7 @@ def make_connection(host: str, port: int, credentials: RedisServer | Sentinels) 
             username=credentials.user or None,
             password=credentials.password or None,
             protocol=2,
+            driver_info=None,  # otherwise, redis-py reads its version from disk for each connection
             socket_timeout=_REPLY_SECONDS,
             socket_connect_timeout=_CONNECT_SECONDS,
             # Never retry: a failed command may have been executed, and only the caller can repeat it safely.
