@@ -82,9 +82,9 @@ drill: ## Fault injection: kill and freeze every server under load, for hours, a
 	@scripts/setup dev servers
 	@$(BIN)/python -m drill full $(ARGS)
 
-drill-short: ## Fault injection with every fault once, in about 40 minutes
+drill-short: ## Fault injection with every fault once, in about 30 minutes
 	@scripts/setup dev servers
-	@$(BIN)/python -m drill short --restart $(ARGS)
+	@$(BIN)/python -m drill short --restart --rate 200 $(ARGS)
 
 cluster: ## Run a cluster of three nodes on this machine until Ctrl-C
 	@scripts/setup dev servers
