@@ -424,7 +424,7 @@ def _rolling(members: Callable[[Cluster], Sequence[Member]], what: str) -> Fault
             cluster.restart(member)
         return what
 
-    return Fault(what, "restarted one by one", inject, 90)
+    return Fault(what, "restarted one by one", inject, 240)
 
 
 KILLS = [
