@@ -1,6 +1,7 @@
 """The system that the tests of a file run on, and a browser.
 
-The tests run twice: with both services in one process, and with separate services.
+The tests run twice: with both services in one process, and with separate services. Tests of scripts and layouts run
+only once (`ONLY_ALL_IN_ONE`), because both systems send the same pages.
 """
 
 import os
@@ -11,6 +12,8 @@ from playwright.sync_api import Browser, sync_playwright
 
 from tests.conftest import installed_program
 from tests.end_to_end.systems import System, all_in_one, two_services
+
+ONLY_ALL_IN_ONE = pytest.mark.parametrize("system", ["all in one"], indirect=True)
 
 
 @pytest.fixture(scope="module", params=["all in one", "two services"])

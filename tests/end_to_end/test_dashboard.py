@@ -27,6 +27,7 @@ from tests.end_to_end.browser import (
     shorten,
     sign_in,
 )
+from tests.end_to_end.conftest import ONLY_ALL_IN_ONE
 from tests.end_to_end.systems import System
 from tests.local_servers.ports import free_port
 
@@ -406,7 +407,7 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
         check_accessibility(page)
 
 
-@pytest.mark.parametrize("system", ["all in one"], indirect=True)
+@ONLY_ALL_IN_ONE
 @pytest.mark.parametrize("look", LOOKS)
 def test_error_pages_and_previews_are_accessible(chromium: Browser, system: System, look: str) -> None:
     with new_page(chromium, has_errors=True, **LOOKS[look]) as page:

@@ -3,7 +3,10 @@
 from playwright.sync_api import Browser
 
 from tests.end_to_end.browser import new_page, pages_of, sign_in
+from tests.end_to_end.conftest import ONLY_ALL_IN_ONE
 from tests.end_to_end.systems import System
+
+pytestmark = ONLY_ALL_IN_ONE
 
 RIGHT_EDGE_AND_ARROW = "e => [Math.round(e.getBoundingClientRect().right), getComputedStyle(e, '::before').content]"
 

@@ -7,7 +7,10 @@ from playwright.sync_api import Browser, expect
 
 from tests.end_to_end.browser import LOOKS, check_accessibility, message_about, new_page, open_list, pages_of, sign_in
 from tests.end_to_end.client import create_link
+from tests.end_to_end.conftest import ONLY_ALL_IN_ONE
 from tests.end_to_end.systems import System
+
+pytestmark = ONLY_ALL_IN_ONE
 
 
 @pytest.mark.parametrize("has_scripts", [True, False])

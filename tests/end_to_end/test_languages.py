@@ -1,13 +1,13 @@
 """German and Japanese pages in a browser."""
 
-import pytest
 from playwright.sync_api import Browser, expect
 
 from tests.end_to_end.browser import LOOKS, new_page, open_all_details, pages_of, shorten, sign_in
+from tests.end_to_end.conftest import ONLY_ALL_IN_ONE
 from tests.end_to_end.systems import System
 
 
-@pytest.mark.parametrize("system", ["all in one"], indirect=True)
+@ONLY_ALL_IN_ONE
 def test_german_and_japanese_pages_fit_on_a_phone(chromium: Browser, system: System) -> None:
     with new_page(chromium, permissions=["clipboard-write"], **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)

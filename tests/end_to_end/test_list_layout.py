@@ -14,8 +14,11 @@ from tests.end_to_end.browser import (
     sign_in,
 )
 from tests.end_to_end.client import access_count, create_link, follow_links
+from tests.end_to_end.conftest import ONLY_ALL_IN_ONE
 from tests.end_to_end.systems import System
 from tests.local_servers.waiting import wait_until
+
+pytestmark = ONLY_ALL_IN_ONE
 
 
 def test_a_phone_shows_the_graph_and_the_last_click(chromium: Browser, system: System) -> None:

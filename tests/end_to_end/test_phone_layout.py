@@ -4,7 +4,10 @@ from playwright.sync_api import Browser, Locator, expect
 
 from tests.end_to_end.browser import TARGET, check_accessibility, click, new_page, pages_of, shorten, sign_in
 from tests.end_to_end.client import create_link
+from tests.end_to_end.conftest import ONLY_ALL_IN_ONE
 from tests.end_to_end.systems import System
+
+pytestmark = ONLY_ALL_IN_ONE
 
 PHONE = {"width": 360, "height": 740}
 

@@ -4,7 +4,10 @@ from playwright.sync_api import Browser, expect
 
 from tests.end_to_end.browser import new_page, open_list, pages_of, sign_in
 from tests.end_to_end.client import create_link
+from tests.end_to_end.conftest import ONLY_ALL_IN_ONE
 from tests.end_to_end.systems import System
+
+pytestmark = ONLY_ALL_IN_ONE
 
 
 def test_the_live_page_pauses_while_a_screen_reader_is_in_it(chromium: Browser, system: System) -> None:

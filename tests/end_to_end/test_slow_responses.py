@@ -7,8 +7,11 @@ from playwright.sync_api import Browser, Page, Route, expect
 
 from tests.end_to_end.browser import message_about, new_page, pages_of, sign_in
 from tests.end_to_end.client import create_link
+from tests.end_to_end.conftest import ONLY_ALL_IN_ONE
 from tests.end_to_end.held_requests import hold_next, release, wait_for
 from tests.end_to_end.systems import WITH_KEY, System
+
+pytestmark = ONLY_ALL_IN_ONE
 
 IGNORED = "Your last action was ignored"
 

@@ -4,7 +4,10 @@ from playwright.sync_api import Browser, expect
 
 from tests.end_to_end.browser import new_page, pages_of, sign_in
 from tests.end_to_end.client import create_link
+from tests.end_to_end.conftest import ONLY_ALL_IN_ONE
 from tests.end_to_end.systems import System
+
+pytestmark = ONLY_ALL_IN_ONE
 
 
 def test_the_name_of_a_tag_does_not_wrap_on_a_tablet(chromium: Browser, system: System) -> None:
