@@ -39,6 +39,25 @@ def test_the_preview_follows_the_checkbox_for_the_host(chromium: Browser, system
     assert httpx.head(f"{system.shortener}/{code}").headers["Location"] == "https://new.example/guide?page=2"
 
 
+def test_the_links_on_other_pages_can_be_included(chromium: Browser, system: System) -> None:
+    codes = [create_link(system, f"https://paged.example/{number}") for number in range(26)]
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        for typed in ("", "https://moved.example/"):
+            page.goto(f"{pages_of(system)}/ui?domain=paged.example")
+            page.get_by_label("Select all links on this page").check()
+            page.get_by_role("button", name="Change target").click()
+            page.get_by_label("New target").fill(typed)
+            check_accessibility(page)
+            page.get_by_role("button", name="Include all links that match").click()
+            expect(page.get_by_role("heading", name="Change the target of 26 links")).to_be_visible()
+            expect(page.get_by_label("New target")).to_have_value(typed)
+            expect(page.get_by_text("Enter a URL first.")).to_be_hidden()
+        page.get_by_role("button", name="Change the target of 26 links").click()
+        expect(page.get_by_text("Changed the target of 26 links")).to_be_visible()
+    assert httpx.head(f"{system.shortener}/{codes[0]}").headers["Location"] == "https://moved.example/"
+
+
 def test_the_checkbox_for_the_campaign_appears_with_a_target_after_expiry(chromium: Browser, system: System) -> None:
     code = create_link(system, "https://example.com/event?utm_source=flyer")
     with new_page(chromium) as page:

@@ -205,6 +205,24 @@ async def test_the_previous_target_has_the_utm_parameters_that_all_links_shared(
     assert "Previous target" not in text_of(await change(browser, path, action="set_target", all="yes"))
 
 
+@pytest.mark.usefixtures("campaign")
+@pytest.mark.parametrize(
+    ("query", "codes", "is_offered"),
+    [
+        ("tag=sale", ["mail", "print"], True),
+        ("tag=sale", ["mail"], False),
+        ("tag=sale", ["mail", "print", "radio"], False),
+        ("", ["mail", "print"], False),
+    ],
+)
+async def test_the_links_on_other_pages_are_offered_if_a_whole_page_is_selected(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch, query: str, codes: list[str], is_offered: bool
+) -> None:
+    monkeypatch.setattr(target_form, "LINKS_ON_A_PAGE", max(2, len(codes)))
+    form = await change(browser, f"/ui/change?{query}", action="set_target", code=codes)
+    assert ("Include all links that match" in text_of(form)) is is_offered
+
+
 async def test_the_preview_warns_that_a_fragment_will_be_removed(browser: httpx.AsyncClient) -> None:
     await shorten(browser, f"{OLD}#/product/42", code="cat")
     preview = await change(browser, action="set_target", new_target=NEW, code="cat")

@@ -12,7 +12,7 @@ from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.selection import LinkFilter
+from urlshortener.links.selection import ALL, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import is_http
 from urlshortener.links.url_parameters import raw_utm_parameters, removed_parts, replace_parameters
@@ -67,6 +67,8 @@ async def show_target_form(
         raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
     if "suggested_target" in form:
         form = {**form, "new_target": form["suggested_target"]}
+    if "all" in form and "code" in form and not form.get("new_target"):  # "Include all links that match" needs no URL
+        form = {name: value for name, value in form.items() if name != "new_target"}
     changes: list[tuple[Link, str]] = []
     if "new_target" in form and error is None:
         try:
@@ -82,6 +84,7 @@ async def show_target_form(
         links=links,
         is_all=not codes,
         total=total,
+        has_other_pages=await _has_other_pages(service, principal, view, codes),
         new_target=form.get("new_target", _shared_address(links) if can_suggest else ""),
         keep_parameters=bool(form.get("keep_parameters")),
         only_host=bool(form.get("only_host")),
@@ -104,6 +107,13 @@ async def show_target_form(
     # Reloading shows the list. A preview must not add another entry to the browser's history.
     response.headers["HX-Push-Url"] = "false" if "new_target" in form else back_url
     return response
+
+
+async def _has_other_pages(service: LinkService, principal: Principal, view: ListView, codes: Sequence[str]) -> bool:
+    """Whether a full page of a filtered list is selected, and more links match. The user may have meant all of them."""
+    if len(codes) < LINKS_ON_A_PAGE or view.selection == ALL:
+        return False
+    return await service.count(principal, view.selection, len(codes) + 1) > len(codes)
 
 
 def _has_path(url: str) -> bool:

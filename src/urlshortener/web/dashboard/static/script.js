@@ -909,7 +909,7 @@ function askToPressAgain(key) {
   const button = document.querySelector(`#selected [aria-keyshortcuts=${key}]`);
   if (!button || getComputedStyle(button).display === "none") return selectNone(); // the action does not apply to this link
   const hint = document.getElementById("press-again");
-  const values = [button.firstChild.textContent, `/${document.querySelector(".links :checked").value}`];
+  const values = [button.firstChild.textContent, `/${document.querySelector(".links :checked").value}`, button.lastChild.textContent];
   Object.assign(hint, { key, hidden: false, textContent: hint.dataset.text.replace(/{(\d)}/g, (_, index) => values[index]) });
   announce(hint.textContent);
 }
