@@ -1,7 +1,7 @@
 """The system that the tests of a file run on, and a browser.
 
 The tests run twice: with both services in one process, and with separate services. Tests of scripts and layouts run
-only once (`ONLY_ALL_IN_ONE`), because both systems send the same pages.
+only once (`ONLY_ALL_IN_ONE`), because they do not depend on the back ends.
 """
 
 import os

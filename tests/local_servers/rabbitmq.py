@@ -20,8 +20,8 @@ PROGRAM = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")  # the one on PATH is a 
 # Use one scheduler thread and no busy waiting, because the node shares two cores with the tested services.
 _QUIET_VM = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
 
-# Erlang tries about 90 folders in turn for each of the 1,000 modules that a node loads. Most modules belong to these
-# libraries, and a node starts in about half the time if they are tried first.
+# Erlang tries about 90 folders in turn for each of the roughly 1,000 modules that a node loads. Most modules belong to
+# these libraries, and a node starts faster if they are tried first.
 _MAIN_LIBRARIES = ("kernel", "stdlib", "ssl", "rabbit_common", "inets", "compiler", "ra", "xmerl", "mnesia")
 
 
@@ -30,7 +30,8 @@ def write_configuration(folder: Path, settings: str) -> None:
     (folder / "rabbitmq.conf").write_text(settings)
     (folder / "enabled_plugins").write_text("[].\n")
     (folder / "environment.conf").touch()
-    # RabbitMQ moves all available plugins to the front of the search path, even disabled ones. It needs only itself.
+    # RabbitMQ moves all available plugins to the front of the search path, even disabled ones. So this folder
+    # contains only RabbitMQ itself.
     (folder / "plugins").mkdir()
     for library in _libraries("rabbit"):
         (folder / "plugins" / library.name).symlink_to(library)

@@ -50,7 +50,7 @@ class ChangeRange:
 
     @property
     def can_be_undone(self) -> bool:
-        """False for targets without origins, and for an undo: reversing it could activate an intruder's links."""
+        """False for targets without origins. Also false for an undo, whose reversal could enable harmful links."""
         if self.field == "target" and not self.origins:
             return False
         return self.field in _FIELDS and bool(self.author) and not self.author.startswith(UNDO_NAME_PREFIX)
@@ -161,7 +161,7 @@ class RangeUndo:
         return Change(target=old) if is_trusted else NO_CHANGE
 
     def _may_be_earlier_hijack(self, history: LinkHistory) -> bool:
-        """Whether the target before the range may have been set by somebody else, after the link was created."""
+        """Whether the target before the range may come from an edit by somebody other than the admin."""
         since = self.change_range.since
         earlier = next((each for each in history.changes if "target" in each.fields and each.changed_at < since), None)
         if earlier is None:
