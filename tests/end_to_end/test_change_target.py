@@ -80,7 +80,7 @@ def test_the_settings_show_when_the_target_after_expiry_begins(chromium: Browser
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
-        page.get_by_role("link", name="Switch to another target on a date").click()
+        page.get_by_role("link", name="Schedule a change of target").click()
         expect(page.get_by_label("Valid until")).to_be_focused()
         later_target = page.get_by_label("Target after expiry")
         later_target.fill("example.com/video")

@@ -50,7 +50,10 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?tag=thirty")
-        boxes, all_matching = page.locator(".links [type=checkbox]"), page.get_by_label("All 30 links that match")
+        boxes, all_matching = (
+            page.locator(".links [type=checkbox]"),
+            page.get_by_label("Select all 30 links that match"),
+        )
         boxes.first.check()
         all_matching.check()
         boxes.last.uncheck()
@@ -166,7 +169,7 @@ def test_an_error_is_visible_without_javascript_if_no_link_is_checked(chromium: 
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?tag=tag+0")
         page.locator(".links [type=checkbox]").first.check()
-        page.get_by_label("All 26 links that match").check()
+        page.get_by_label("Select all 26 links that match").check()
         page.get_by_label("Tag", exact=True).fill("one more")
         page.get_by_role("button", name="Add tag").click()
         page.get_by_role("button", name="to 26 links").click()

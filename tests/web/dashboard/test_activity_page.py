@@ -229,10 +229,10 @@ async def test_the_history_of_a_link_leads_to_the_activity_which_does_not_blame_
 async def test_the_history_leads_to_the_readers_own_activity_after_a_new_target(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", title="Cat")
-    assert "Show what else" not in text_of(await browser.get("/ui/links/cat?tab=history"))
+    assert "Review or undo" not in text_of(await browser.get("/ui/links/cat?tab=history"))
     await save(browser, "cat", url="https://example.com/new")
     history = await browser.get("/ui/links/cat?tab=history")
-    assert follow(history, "Show what else you have changed") == "/ui/activity?name=admin"
+    assert follow(history, "Review or undo your changes to other links") == "/ui/activity?name=admin"
 
 
 async def test_admins_see_who_changed_a_link_to_lead_to_a_domain(browser: httpx.AsyncClient, links: Links) -> None:

@@ -7,6 +7,7 @@ import httpx
 import pytest
 
 from tests.web.api import created, problem
+from tests.web.conftest import Clock
 from tests.web.dashboard.pages import change, follow, found, hidden_fields, shorten, text_of
 from urlshortener.links import service
 from urlshortener.links.url_parameters import split_origin
@@ -221,6 +222,22 @@ async def test_the_links_on_other_pages_are_offered_if_a_whole_page_is_selected(
     monkeypatch.setattr(target_form, "LINKS_ON_A_PAGE", max(2, len(codes)))
     form = await change(browser, f"/ui/change?{query}", action="set_target", code=codes)
     assert ("Include all links that match" in text_of(form)) is is_offered
+    if is_offered:  # the button would send a prefilled URL for links that may have other targets
+        assert OLD not in re.findall(r'<input[^>]* name="new_target"[^>]*>', form.text)[0]
+
+
+@pytest.mark.parametrize("query", ["", "?page=2"])
+async def test_the_warnings_consider_links_that_are_not_shown(
+    browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch, query: str
+) -> None:
+    monkeypatch.setattr(target_form, "LINKS_ON_A_PAGE", 1)
+    await shorten(browser, OLD + query, code="hidden")
+    clock.advance(minutes=1)
+    await shorten(browser, OLD, code="shown")
+    path = "/ui/change?domain=old.example"
+    text = text_of(await change(browser, path, action="set_target", new_target=NEW, all="yes"))
+    assert "/hidden" not in text and "are disabled" not in text and "links that are not shown" not in text
+    assert ("will be removed: page" in text) is bool(query)
 
 
 async def test_the_preview_warns_that_a_fragment_will_be_removed(browser: httpx.AsyncClient) -> None:
@@ -256,6 +273,7 @@ async def test_all_links_that_match_get_a_new_target_in_steps(
 ) -> None:
     monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
     monkeypatch.setattr(target_form, "LINKS_ON_A_PAGE", 2)
+    monkeypatch.setattr(target_form, "_CHECKED_LINKS", 2)
     path = "/ui/change?tag=sale"
     preview = await change(browser, path, action="set_target", new_target=NEW, all="yes")
     assert "match these filters: Tag: sale" in text_of(preview)

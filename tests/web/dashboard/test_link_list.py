@@ -292,7 +292,7 @@ async def test_the_list_stops_counting_if_many_links_match(
         await shorten(browser, "https://example.com/")
     page = text_of(await browser.get("/ui?q=example"))
     assert "More than 2 links" in page
-    assert "All links that match" in page
+    assert "Select all links that match" in page
 
 
 async def test_matches_are_not_counted_again_if_the_search_has_found_too_many(

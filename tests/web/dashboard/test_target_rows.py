@@ -122,6 +122,25 @@ async def test_a_target_from_an_earlier_change_is_restored_only_if_the_admin_has
     assert (await links.service.get(ADMIN, "link1")).target == target
 
 
+async def test_an_undone_row_is_no_longer_labelled_undo(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+    await create_campaign(links, clock)
+    await change_targets(links, clock)
+    page = await browser.get("/ui/activity")
+    assert "Show each one Undo The links get their earlier targets" in text_of(page)
+    result = await send(browser, forms_of(page)[0])
+    assert "undone Show each one More The links get their earlier targets" in text_of(result)
+
+
+async def test_a_long_shared_target_is_shown_as_its_host(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    url = "https://old.example/" + "x" * 200
+    await links.service.create_many(ADMIN, [NewLink(url, code) for code in CODES], NO_HOSTS)
+    clock.advance(minutes=1)
+    await change_targets(links, clock)
+    assert "Before: https://old.example/… After:" in text_of(await browser.get("/ui/activity"))
+
+
 async def test_the_same_mistake_can_be_undone_twice(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
     await create_campaign(links, clock)
     for _ in range(2):

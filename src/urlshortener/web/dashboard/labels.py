@@ -33,7 +33,7 @@ ROLE_NAMES: Mapping[str, Message] = {
 KEY_ROLE_DESCRIPTIONS = {
     Role.CREATOR: Message("Creator: only create links"),
     Role.VIEWER: Message("Viewer: read links and clicks"),
-    Role.EDITOR: Message("Editor: manage links, read clicks"),
+    Role.EDITOR: Message("Editor: create, edit and delete links, read clicks"),
     Role.ADMIN: Message("Admin: also manage people and keys"),
 }
 PERSON_ROLE_DESCRIPTIONS = {role: KEY_ROLE_DESCRIPTIONS[role] for role in PERSON_ROLES}

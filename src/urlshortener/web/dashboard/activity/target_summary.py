@@ -60,7 +60,9 @@ def _summarise_urls(urls: Sequence[str]) -> UrlSummary:
     origins = [origin for origin, _ in counts.most_common() if len(origin) <= _MAX_ORIGIN_LENGTH][:MAX_ORIGINS]
     has_all_origins = len(origins) == len(counts)
     page, *others = {split_at_query(url)[0] for url in urls}
-    if has_all_origins and not others and len(page) <= _MAX_URL_LENGTH:
+    if has_all_origins and not others:
+        if len(page) > _MAX_URL_LENGTH:
+            return UrlSummary(f"{origins[0]}/…", origins, has_all_origins)
         return UrlSummary(page if {*urls} == {page} else f"{page}…", origins, has_all_origins)
     hosts = ", ".join(origins if has_all_origins else [*origins, "…"])
     return UrlSummary(Message("various pages on %(hosts)s", hosts=hosts), origins, has_all_origins)

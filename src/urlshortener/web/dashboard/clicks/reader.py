@@ -10,7 +10,6 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
-from itertools import dropwhile
 
 from starlette.datastructures import QueryParams
 
@@ -112,11 +111,6 @@ class Clicks:
         if self.interval != "day":
             return ""
         return format_late_start(self.series.previous or (), self.before, self.read_at.astimezone(self.zone).date())
-
-    @property
-    def days_since_late_start(self) -> int:
-        """How many days of the previous period remain from `late_start` on."""
-        return sum(1 for _ in dropwhile(lambda count: not count, self.series.previous or ()))
 
     @property
     def shows_previous(self) -> bool:

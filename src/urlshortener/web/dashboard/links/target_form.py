@@ -25,6 +25,7 @@ from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, 
 from urlshortener.web.dashboard.render import render
 
 _OPTIONS = "keep_parameters", "only_host"
+_CHECKED_LINKS = 100  # the warnings of the preview consider this many links, although it shows only one page
 _SEARCHED_CHANGES = 10  # of each link; the suggestion is only meant for a recent change
 
 
@@ -62,21 +63,25 @@ async def show_target_form(
     confirmed change has failed.
     """
     selection = LinkFilter(codes=tuple(filter(is_link_key, codes))) if codes else view.selection
-    links = (await service.list(principal, LINKS_ON_A_PAGE, selection=selection)).links
+    checked = (await service.list(principal, _CHECKED_LINKS, selection=selection)).links
+    links = checked[:LINKS_ON_A_PAGE]
     if not links:
         raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
     if "suggested_target" in form:
         form = {**form, "new_target": form["suggested_target"]}
-    if "all" in form and "code" in form and not form.get("new_target"):  # "Include all links that match" needs no URL
+    # An empty field is not an error if the user only extends the selection.
+    if "all" in form and "code" in form and not form.get("new_target"):
         form = {name: value for name, value in form.items() if name != "new_target"}
     changes: list[tuple[Link, str]] = []
     if "new_target" in form and error is None:
         try:
-            changes = list(zip(links, service.preview_targets(links, read_target_change(form), own_hosts), strict=True))
+            targets = service.preview_targets(checked, read_target_change(form), own_hosts)
+            changes = list(zip(checked, targets, strict=True))
         except InvalidRequest as preview_error:
             error = preview_error
-    total = len(links) if codes else await service.count(principal, selection)
-    can_suggest = total == len(links) and not form.get("new_target")
+    total = len(checked) if codes else await service.count(principal, selection)
+    has_other_pages = await _has_other_pages(service, principal, view, codes)
+    can_suggest = total == len(links) and not has_other_pages and not form.get("new_target")
     searches = {ListView().search_url_for(link.target) for link in links}
     back_url = view.url_of(HOME, selected=codes)
     response = await render(
@@ -84,14 +89,15 @@ async def show_target_form(
         links=links,
         is_all=not codes,
         total=total,
-        has_other_pages=await _has_other_pages(service, principal, view, codes),
+        has_other_pages=has_other_pages,
+        has_unchecked_links=total > len(checked),
         new_target=form.get("new_target", _shared_address(links) if can_suggest else ""),
         keep_parameters=bool(form.get("keep_parameters")),
         only_host=bool(form.get("only_host")),
         loses_paths=any(_has_path(link.target) and not _has_path(new) for link, new in changes if is_http(new)),
-        previews={link.code: describe_url_change(link.target, new) for link, new in changes},
+        previews={link.code: describe_url_change(link.target, new) for link, new in changes[:LINKS_ON_A_PAGE]},
         removed=sorted({part for link, new in changes for part in removed_parts(link.target, new)}),
-        has_inactive_links=any(not link.enabled or (link.expires_at and link.expires_at <= now) for link in links),
+        has_inactive_links=any(not link.enabled or (link.expires_at and link.expires_at <= now) for link in checked),
         now=now,
         is_suggested="suggested_target" in form,
         is_first_view="new_target" not in form,

@@ -134,7 +134,7 @@ function selectNone() {
   announceSelection();
 }
 
-// "All links that match" checks every link on the page. Unchecking a link also unchecks this box.
+// "Select all links that match" checks every link on the page. Unchecking a link also unchecks this box.
 document.addEventListener("change", ({ target }) => {
   if (!target.matches("#links [type=checkbox]")) return;
   if (target.id === "select-all" || target.name === "all" && target.checked) selectPage(target.checked);
