@@ -161,7 +161,7 @@ class RangeUndo:
         return Change(target=old) if is_trusted else NO_CHANGE
 
     def _may_be_earlier_hijack(self, history: LinkHistory) -> bool:
-        """Whether the target before the range may come from an edit by somebody other than the admin."""
+        """Whether the target before the range may have been set by somebody other than the admin or an undo."""
         since = self.change_range.since
         earlier = next((each for each in history.changes if "target" in each.fields and each.changed_at < since), None)
         if earlier is None:

@@ -227,7 +227,7 @@ async def test_the_links_on_other_pages_are_offered_if_a_whole_page_is_selected(
 
 
 @pytest.mark.parametrize("query", ["", "?page=2"])
-async def test_the_warnings_consider_links_that_are_not_shown(
+async def test_the_warnings_cover_links_that_are_not_shown(
     browser: httpx.AsyncClient, clock: Clock, monkeypatch: pytest.MonkeyPatch, query: str
 ) -> None:
     monkeypatch.setattr(target_form, "LINKS_ON_A_PAGE", 1)
@@ -273,7 +273,7 @@ async def test_all_links_that_match_get_a_new_target_in_steps(
 ) -> None:
     monkeypatch.setattr(service, "MAX_CHANGED_LINKS", 2)
     monkeypatch.setattr(target_form, "LINKS_ON_A_PAGE", 2)
-    monkeypatch.setattr(target_form, "_CHECKED_LINKS", 2)
+    monkeypatch.setattr(target_form, "_INSPECTED_LINKS", 2)
     path = "/ui/change?tag=sale"
     preview = await change(browser, path, action="set_target", new_target=NEW, all="yes")
     assert "match these filters: Tag: sale" in text_of(preview)

@@ -322,7 +322,7 @@ async def test_a_suggested_code_spells_out_umlauts_in_german(
 async def test_a_similar_link_keeps_the_target_after_expiry(browser: httpx.AsyncClient, clock: Clock) -> None:
     await shorten(browser, "https://example.com/", code="cat", expires_at="2030-01-15", expired_url="example.org/shop")
     for path in ("/ui?created=cat", "/ui/links/cat"):
-        assert "From Jan 16, 2030, 00:00, it leads to https://example.org/shop" in text_of(await browser.get(path))
+        assert "Target from Jan 16, 2030, 00:00: https://example.org/shop" in text_of(await browser.get(path))
     assert 'value="https://example.org/shop"' in (await browser.get("/ui?like=cat")).text
 
 

@@ -122,13 +122,19 @@ async def test_a_target_from_an_earlier_change_is_restored_only_if_the_admin_has
     assert (await links.service.get(ADMIN, "link1")).target == target
 
 
-async def test_an_undone_row_is_no_longer_labelled_undo(browser: httpx.AsyncClient, links: Links, clock: Clock) -> None:
+async def test_a_row_is_labelled_undo_until_all_its_links_are_undone(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
     await create_campaign(links, clock)
+    before = await links.service.get_many(ADMIN, CODES)
     await change_targets(links, clock)
+    for code in CODES[-3:]:  # the examples of the row
+        await links.service.update(ADMIN, code, Change(before[code].target), NO_HOSTS)
+        clock.advance(minutes=1)
     page = await browser.get("/ui/activity")
-    assert "Show each one Undo The links get their earlier targets" in text_of(page)
-    result = await send(browser, forms_of(page)[0])
-    assert "undone Show each one More The links get their earlier targets" in text_of(result)
+    assert "/link4 undone /link3 undone /link2 undone Show each one Undo The links get" in text_of(page)
+    [form] = forms_of(page)
+    assert "undone Show each one More The links get" in text_of(await send(browser, form))
 
 
 async def test_a_long_shared_target_is_shown_as_its_host(

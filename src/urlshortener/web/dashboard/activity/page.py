@@ -16,17 +16,17 @@ from urlshortener.accounts.credentials import CredentialFinder
 from urlshortener.accounts.history import AccountHistory
 from urlshortener.errors import LinkChanged
 from urlshortener.link_key import is_link_key
-from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor
+from urlshortener.links.history import ActivityEntry, ActivityFilter, ChangeCursor, LinkHistory
 from urlshortener.links.link import Change, Link
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.links.reversal import SEARCHED_CHANGES, find_earlier_urls, plan_reversal
+from urlshortener.links.reversal import SEARCHED_CHANGES, find_earlier_urls, is_undone, plan_reversal
 from urlshortener.links.service import LinkService
 from urlshortener.principal import KEY_NAME_PREFIX, Principal
 from urlshortener.web.dashboard import ACTIVITY
 from urlshortener.web.dashboard.activity.cursor import format_change_cursor, parse_change_cursor
 from urlshortener.web.dashboard.activity.download import activity_table, download_activity
 from urlshortener.web.dashboard.activity.row_undo import UNDO_ROW, read_result
-from urlshortener.web.dashboard.activity.rows import AccountEntry, ActivityRows, Entry, read_rows
+from urlshortener.web.dashboard.activity.rows import AccountEntry, ActivityRows, Entry, LinkRow, read_rows
 from urlshortener.web.dashboard.change_descriptions import describe, describe_account_change, find_change
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.links.change_messages import message_of, with_restore_note
@@ -99,6 +99,7 @@ class ActivityPage:
         examples = [(row, entry) for row in page.link_rows for entry in row.examples]
         links = await self._links.get_many(principal, {entry.code for _, entry in examples})
         history_codes = {entry.code for row, entry in examples if not row.action or _needs_history(entry, links)}
+        histories = await self._links.histories(principal, history_codes, SEARCHED_CHANGES)
         domain = ListView(q=name).searched_domain
         # The response size could let another site guess a name letter by letter.
         should_suggest = bool(name) and not page.rows and is_same_origin(request, self._public_url)
@@ -117,7 +118,9 @@ class ActivityPage:
             first_account=page_start(request, "accounts"),
             page=page,
             links=links,
-            histories=await self._links.histories(principal, history_codes, SEARCHED_CHANGES),
+            histories=histories,
+            is_entry_undone=partial(_is_undone, links=links, histories=histories),
+            undone_rows=await self._undone_rows(principal, page, links, histories),
             plan_reversal=partial(plan_reversal, now=self._now()),
             find_earlier_urls=find_earlier_urls,
             is_revoked="revoked" in query,
@@ -125,6 +128,17 @@ class ActivityPage:
             describe_account_change=describe_account_change,
             zone=reader_zone(request),
         )
+
+    async def _undone_rows(
+        self, principal: Principal, page: ActivityRows, links: Mapping[str, Link], histories: Mapping[str, LinkHistory]
+    ) -> Sequence[LinkRow]:
+        """Return the combined rows that are completely undone. Their other links are read only if the examples are."""
+        combined = [row for row in page.link_rows if row.action and not row.may_continue]
+        rows = [row for row in combined if all(_is_undone(entry, links, histories) for entry in row.examples)]
+        if not rows:
+            return []
+        links = await self._links.get_many(principal, {code for row in rows for code in row.codes})
+        return [row for row in rows if all(_is_undone(entry, links, histories) for entry in row.entries)]
 
     async def _message(self, principal: Principal, action: str, code: str) -> str:
         """Return the message that confirms the preceding change of a link, or an empty string."""
@@ -210,6 +224,16 @@ class ActivityPage:
             await self._links.update(principal, link.code, reversal.change, own_hosts, version=link.version)
             return "undo_incomplete" if reversal.manual_fields else "undo"
         return "undo" if reversal.is_undone else "undo_failed"
+
+
+def _is_undone(entry: ActivityEntry, links: Mapping[str, Link], histories: Mapping[str, LinkHistory]) -> bool:
+    """Return whether the link has the values from before the change. False for a creation."""
+    link, fields = links.get(entry.code), entry.change.fields
+    if link is None or not fields:
+        return False
+    if "deleted_at" in fields:
+        return link.is_deleted != (fields["deleted_at"][1] is not None)
+    return not link.is_deleted and is_undone(entry.change, link, histories.get(link.code))
 
 
 def _needs_history(entry: ActivityEntry, links: Mapping[str, Link]) -> bool:

@@ -25,7 +25,7 @@ from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, 
 from urlshortener.web.dashboard.render import render
 
 _OPTIONS = "keep_parameters", "only_host"
-_CHECKED_LINKS = 100  # the warnings of the preview consider this many links, although it shows only one page
+_INSPECTED_LINKS = 100  # the preview shows one page, but its warnings cover this many links
 _SEARCHED_CHANGES = 10  # of each link; the suggestion is only meant for a recent change
 
 
@@ -63,8 +63,8 @@ async def show_target_form(
     confirmed change has failed.
     """
     selection = LinkFilter(codes=tuple(filter(is_link_key, codes))) if codes else view.selection
-    checked = (await service.list(principal, _CHECKED_LINKS, selection=selection)).links
-    links = checked[:LINKS_ON_A_PAGE]
+    inspected = (await service.list(principal, _INSPECTED_LINKS, selection=selection)).links
+    links = inspected[:LINKS_ON_A_PAGE]
     if not links:
         raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
     if "suggested_target" in form:
@@ -75,11 +75,11 @@ async def show_target_form(
     changes: list[tuple[Link, str]] = []
     if "new_target" in form and error is None:
         try:
-            targets = service.preview_targets(checked, read_target_change(form), own_hosts)
-            changes = list(zip(checked, targets, strict=True))
+            targets = service.preview_targets(inspected, read_target_change(form), own_hosts)
+            changes = list(zip(inspected, targets, strict=True))
         except InvalidRequest as preview_error:
             error = preview_error
-    total = len(checked) if codes else await service.count(principal, selection)
+    total = len(inspected) if codes else await service.count(principal, selection)
     has_other_pages = await _has_other_pages(service, principal, view, codes)
     can_suggest = total == len(links) and not has_other_pages and not form.get("new_target")
     searches = {ListView().search_url_for(link.target) for link in links}
@@ -90,14 +90,14 @@ async def show_target_form(
         is_all=not codes,
         total=total,
         has_other_pages=has_other_pages,
-        has_unchecked_links=total > len(checked),
+        has_uninspected_links=total > len(inspected),
         new_target=form.get("new_target", _shared_address(links) if can_suggest else ""),
         keep_parameters=bool(form.get("keep_parameters")),
         only_host=bool(form.get("only_host")),
         loses_paths=any(_has_path(link.target) and not _has_path(new) for link, new in changes if is_http(new)),
         previews={link.code: describe_url_change(link.target, new) for link, new in changes[:LINKS_ON_A_PAGE]},
         removed=sorted({part for link, new in changes for part in removed_parts(link.target, new)}),
-        has_inactive_links=any(not link.enabled or (link.expires_at and link.expires_at <= now) for link in checked),
+        has_inactive_links=any(not link.enabled or (link.expires_at and link.expires_at <= now) for link in inspected),
         now=now,
         is_suggested="suggested_target" in form,
         is_first_view="new_target" not in form,
