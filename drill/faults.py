@@ -20,6 +20,7 @@ from drill.servers import NODES, PRIMARY_LEASE, RECOVERY_SECONDS, Member, Postgr
 from urlshortener.analytics.redis.repository import GRACE_SECONDS
 
 DOWN_SECONDS = 30.0
+_CRASHES = 3  # each affects about one click, and a negative control should not depend on a single one
 Pick = Callable[[Cluster, random.Random], Member]
 Inject = Callable[[Cluster, random.Random], str]
 
@@ -411,9 +412,13 @@ def _dies_before_it_responds(cluster: Cluster, rng: random.Random) -> str:
     """Kill a shortener repeatedly, each time after it has written an access to its spool and before it responds."""
     shortener = rng.choice(cluster.shorteners)
     cluster.change_services([shortener], ("drill.disabled_safeguards", "crash_before_response"))
-    first_pids = shortener.pids
-    time.sleep(6)
-    wait_for(lambda: shortener.pids != first_pids, f"{shortener} has crashed", 60)
+    processes: set[int] = set()
+
+    def has_crashed_often_enough() -> bool:
+        processes.update(shortener.pids[:1])
+        return len(processes) > _CRASHES
+
+    wait_for(has_crashed_often_enough, f"{shortener} has crashed {_CRASHES} times", RECOVERY_SECONDS)
     cluster.change_services([shortener])
     return str(shortener)
 
@@ -468,7 +473,9 @@ UNWRITTEN = Fault("Redis master", "killed before it writes its file, restarted a
 OUT_OF_MEMORY = Fault("all Redis", "out of memory", _redis_out_of_memory)
 UNSENT = Fault("PostgreSQL primary", "killed while the standbys receive nothing", _primary_killed_while_nothing_is_sent)
 CUT = Fault("PostgreSQL primary", "killed after commits with an unknown outcome", _reply_of_a_commit_cut)
-DIES_BEFORE_RESPONSE = Fault("shortener", "killed after writing an access, before responding", _dies_before_it_responds)
+DIES_BEFORE_RESPONSE = Fault(
+    "shortener", "killed after writing an access, before responding", _dies_before_it_responds, 40
+)
 OTHERS = [
     Fault("spool disk", "full 5 s", _spool_disk_full),
     Fault("RabbitMQ", "memory alarm 8 s", _memory_alarm),
