@@ -20,7 +20,7 @@ from drill.servers import NODES, PRIMARY_LEASE, RECOVERY_SECONDS, Member, Postgr
 from urlshortener.analytics.redis.repository import GRACE_SECONDS
 
 DOWN_SECONDS = 30.0
-_CRASHES = 3  # each affects about one click, and a negative control should not depend on a single one
+_CRASHES = 3  # each can duplicate about one click, and a negative control needs more than one to be reliable
 Pick = Callable[[Cluster, random.Random], Member]
 Inject = Callable[[Cluster, random.Random], str]
 
@@ -474,7 +474,7 @@ OUT_OF_MEMORY = Fault("all Redis", "out of memory", _redis_out_of_memory)
 UNSENT = Fault("PostgreSQL primary", "killed while the standbys receive nothing", _primary_killed_while_nothing_is_sent)
 CUT = Fault("PostgreSQL primary", "killed after commits with an unknown outcome", _reply_of_a_commit_cut)
 DIES_BEFORE_RESPONSE = Fault(
-    "shortener", "killed after writing an access, before responding", _dies_before_it_responds, 40
+    "shortener", "killed after writing an access, before responding", _dies_before_it_responds, seconds=40
 )
 OTHERS = [
     Fault("spool disk", "full 5 s", _spool_disk_full),

@@ -361,11 +361,10 @@ def test_an_invited_admin_invites_a_colleague(chromium: Browser, system: System)
 
 
 @pytest.mark.parametrize("look", LOOKS)
+@ONLY_ALL_IN_ONE
 def test_every_page_is_accessible_and_fits_the_width_of_the_window(
     chromium: Browser, system: System, look: str
 ) -> None:
-    if system.shortener_process is not system.analytics_process:
-        pytest.skip("already tested with both services in one process")
     with new_page(chromium, **LOOKS[look]) as page:
         page.goto(f"{pages_of(system)}/ui/sign-in")
         check_accessibility(page)

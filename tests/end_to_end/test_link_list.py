@@ -19,6 +19,7 @@ from tests.end_to_end.browser import (
     sign_in,
 )
 from tests.end_to_end.client import create_link
+from tests.end_to_end.conftest import ONLY_ALL_IN_ONE
 from tests.end_to_end.systems import WITH_KEY, System
 
 
@@ -50,10 +51,8 @@ def test_all_links_that_match_are_selected_deleted_and_restored(chromium: Browse
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?tag=thirty")
-        boxes, all_matching = (
-            page.locator(".links [type=checkbox]"),
-            page.get_by_label("Select all 30 links that match"),
-        )
+        boxes = page.locator(".links [type=checkbox]")
+        all_matching = page.get_by_label("Select all 30 links that match")
         boxes.first.check()
         all_matching.check()
         boxes.last.uncheck()
@@ -278,9 +277,8 @@ def test_a_deleted_link_is_erased(chromium: Browser, system: System) -> None:
 
 
 @pytest.mark.parametrize("look", LOOKS)
+@ONLY_ALL_IN_ONE
 def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System, look: str) -> None:
-    if system.shortener_process is not system.analytics_process:
-        pytest.skip("already tested with both services in one process")
     with new_page(chromium, **LOOKS[look]) as page:
         rows = open_list(page, system, 2)
         rows.first.get_by_role("checkbox").check()
