@@ -72,6 +72,7 @@ _TYPES = {
     "password.js": "text/javascript",
     "tags.js": "text/javascript",
     "style.css": "text/css",
+    "health.css": "text/css",
     "import.css": "text/css",
     "live.css": "text/css",
     "icon.svg": "image/svg+xml",
