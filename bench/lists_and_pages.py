@@ -345,6 +345,7 @@ def _pages(count: int) -> Mapping[str, str]:
         "links of all keys, and a search with 60,000 matches, all old": f"/ui?{_ALL_KEYS}&q=imported",
         "clicks of a link": f"/ui/links/{traffic.code_of(count)}",
         "settings of a link": f"/ui/links/{traffic.code_of(count)}?tab=settings",
+        "scheduling a change of target": f"/ui/schedule/{traffic.code_of(count)}",
         "clicks of a tag": f"/ui/tags/{_TAG}",
         "a tag with 4,800 links, all time": f"/ui/tags/{_LARGE_TAG}?period=all",
         "a tag with 10 links, all time": f"/ui/tags/{_SMALL_TAG}?period=all",

@@ -87,6 +87,7 @@ PAGES = {
     "link-filtered": "/ui/links/pricing?country=DE",
     "link-without-clicks": "/ui/links/poster",
     **{f"link-{tab}": f"/ui/links/webinar-newsletter?tab={tab}" for tab in ("settings", "qr", "history")},
+    "schedule": "/ui/schedule/webinar-newsletter",
     "tag": "/ui/tags/webinar",
     "compare": "/ui/clicks/compare?code=pricing&code=webinar-newsletter&code=webinar-linkedin",
     **{name: f"/ui/{name}" for name in ("clicks", "tags", "qr-codes", "import", "live")},

@@ -32,7 +32,7 @@ def test_the_preview_follows_the_checkbox_for_the_host(chromium: Browser, system
         page.get_by_label("New target").fill("new.example")
         page.keyboard.press("Enter")
         expect(page.get_by_text("The paths of the old targets will be removed.")).to_be_visible()
-        page.get_by_label("Change only the host").check()
+        page.get_by_label("Change only the domain").check()
         expect(page.get_by_text("https://new.example/guide?page=2")).to_be_visible()
         page.get_by_role("button", name="Change the target of 1 link").click()
         expect(page.get_by_text("Changed the target of")).to_be_visible()
@@ -75,13 +75,47 @@ def test_the_checkbox_for_the_campaign_appears_with_a_target_after_expiry(chromi
     assert link["expired_url"] == "https://example.com/video?utm_source=flyer"
 
 
-def test_the_settings_show_when_the_target_after_expiry_begins(chromium: Browser, system: System) -> None:
+def test_a_change_of_target_is_scheduled_and_removed(chromium: Browser, system: System) -> None:
     code = create_link(system, "https://example.com/event")
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
         page.get_by_role("link", name="Schedule a change of target").click()
-        expect(page.get_by_label("Valid until")).to_be_focused()
+        page.get_by_label("Date of the change").fill("2099-03-01")
+        page.get_by_label("New target").fill("example.com/video")
+        page.keyboard.press("Enter")
+        scheduled = page.get_by_text(re.compile(r"Target from Mar 1, 2099.*: https://example\.com/video"))
+        expect(scheduled).to_be_visible()
+        page.get_by_role("link", name="Edit the scheduled change").click()
+        page.get_by_role("button", name="Remove the scheduled change").click()
+        expect(page.get_by_text("Saved.")).to_be_visible()
+        expect(scheduled).to_be_hidden()
+
+
+def test_a_new_target_for_the_selected_links_is_postponed(chromium: Browser, system: System) -> None:
+    codes = [create_link(system, "https://example.com/event") for _ in range(2)]
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        for code in codes:
+            page.get_by_label(f"Select {code}").check()
+        page.get_by_role("button", name="Change target").click()
+        page.get_by_label("New target").fill("example.com/video")
+        page.get_by_role("button", name="Choose a later date").click()
+        page.get_by_label("Date of the change").fill("2099-03-01")
+        check_accessibility(page)
+        page.get_by_role("button", name="Schedule the change").click()
+        expect(page.get_by_text("Scheduled a change of target for")).to_be_visible()
+    for code in codes:
+        link = httpx.get(f"{system.shortener}/api/v1/urls/{code}", headers=WITH_KEY).json()
+        assert (link["original_url"], link["expired_url"]) == ("https://example.com/event", "https://example.com/video")
+
+
+def test_the_settings_show_when_the_target_after_expiry_begins(chromium: Browser, system: System) -> None:
+    code = create_link(system, "https://example.com/event")
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
+        page.get_by_text("Start, expiry or later target").click()
         later_target = page.get_by_label("Target after expiry")
         later_target.fill("example.com/video")
         page.get_by_label("Valid until").fill("2099-02-28")
@@ -99,7 +133,7 @@ def test_the_list_shows_when_the_target_after_expiry_begins(chromium: Browser, s
     with new_page(chromium) as page:
         sign_in(page, system)
         page.get_by_label(f"Select {code}").check()
-        page.get_by_text("Expiry or later target").click()
+        page.get_by_text("Expiry", exact=True).click()
         form = page.locator("#selected")
         form.get_by_label("Valid until").fill("2099-12-31")
         form.get_by_label("Target after expiry").fill("example.com/video")

@@ -463,6 +463,7 @@ def test_pages_are_accessible_and_fit_on_every_screen(chromium: Browser, system:
         f"/ui/links/{code}?why=1",
         f"/ui/links/{code}?tab=qr",
         f"/ui/links/{code}?tab=history",
+        f"/ui/schedule/{long_code}",
         "/ui/tags/town%20fair?period=today&browser=Chrome",
         "/ui/tags/town%20fair?period=all",
         "/ui/clicks?why=1",

@@ -178,7 +178,7 @@ def test_enter_in_a_field_presses_the_button_after_it(chromium: Browser, system:
     with new_page(chromium) as page:
         open_list(page, system, 1).first.get_by_role("checkbox").check()
         page.get_by_label("Tag", exact=True).fill("not wanted")
-        page.get_by_text("Expiry or later target").click()
+        page.get_by_text("Expiry", exact=True).click()
         page.locator("#selected").get_by_label("Valid until").fill("2099-01-01")
         page.locator("#selected").get_by_label("Valid until").press("Enter")
         expect(message_about(page, "Changed the expiry date of")).to_be_visible()

@@ -285,7 +285,7 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
         if "narrow" in look:
             expect(page.get_by_role("button", name="Add tag")).to_be_hidden()
             page.get_by_text("Actions", exact=True).click()
-        page.get_by_text("Expiry or later target").click()
+        page.get_by_text("Expiry", exact=True).click()
         page.get_by_label("Shorten a link").fill("h")
         page.get_by_text("Campaign (UTM)").click()
         check_accessibility(page)
@@ -449,7 +449,7 @@ def test_a_phone_shows_all_expiry_fields_for_the_selected_links(chromium: Browse
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         open_list(page, system, 2).first.get_by_role("checkbox").check()
         page.get_by_text("Actions", exact=True).click()
-        page.get_by_text("Expiry or later target").click()
+        page.get_by_text("Expiry", exact=True).click()
         expect(page.get_by_role("button", name="Remove the target after expiry")).to_be_in_viewport(ratio=1)
 
 
@@ -476,8 +476,8 @@ def test_a_double_click_does_not_reach_the_buttons_that_it_reveals(chromium: Bro
         open_list(page, system, 2).first.get_by_role("checkbox").check()
         page.evaluate("window.clicked = []; addEventListener('click', ({ target }) => clicked.push(target.innerText))")
         page.get_by_text("Actions", exact=True).dblclick()
-        page.get_by_text("Expiry or later target").dblclick()
-        assert page.evaluate("clicked") == ["Actions", "Expiry or later target"]
+        page.get_by_text("Expiry", exact=True).dblclick()
+        assert page.evaluate("clicked") == ["Actions", "Expiry"]
 
 
 def test_a_search_highlights_its_words_and_can_be_removed(chromium: Browser, system: System) -> None:

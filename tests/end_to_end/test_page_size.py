@@ -38,6 +38,7 @@ PAGES = (
     "/links/link-0?tab=settings",
     "/links/link-0?tab=qr",
     "/links/link-0?tab=history",
+    "/schedule/link-0",
     "/tags",
     "/tags/sale",
     "/clicks",

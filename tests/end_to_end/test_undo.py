@@ -2,6 +2,7 @@
 
 from datetime import UTC, datetime
 from urllib.parse import urlencode
+from uuid import uuid4
 
 import httpx
 import pytest
@@ -118,6 +119,23 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         check_accessibility(page)
     with httpx.Client(base_url=system.shortener, headers={"X-Api-Key": API_KEY}) as client:
         assert {client.get(f"/api/v1/urls/{code}").status_code for code in codes} == {200}
+
+
+def test_a_change_of_several_pages_is_undone_in_the_list(chromium: Browser, system: System) -> None:
+    tag = f"large-undo-{uuid4().hex[:8]}"
+    codes = [create_link(system, tags=[tag]) for _ in range(101)]  # more than one step
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        page.goto(f"{pages_of(system)}/ui?tag={tag}")
+        page.get_by_label(f"Select {codes[-1]}").check()
+        page.get_by_label("Select all 101 links that match").check()
+        page.locator("#selected").get_by_role("button", name="Disable").click()
+        page.get_by_role("button", name="Disable 101 links").press("Enter")
+        expect(page.get_by_text("Disabled 101 links.")).to_be_visible()
+        page.get_by_role("button", name="Undo").press("Enter")
+        expect(page.get_by_text("Enabled 101 links.")).to_be_visible(timeout=30_000)
+    disabled = httpx.get(f"{system.shortener}/api/v1/urls", params={"tag": tag, "state": "disabled"}, headers=WITH_KEY)
+    assert disabled.json()["items"] == []
 
 
 def test_an_admin_undoes_one_bulk_change_and_keeps_a_later_one(chromium: Browser, system: System) -> None:

@@ -10,7 +10,7 @@ from functools import partial
 from sqlalchemy import delete, func, select
 from sqlalchemy.ext.asyncio import AsyncConnection
 
-from urlshortener.accounts.history import AccountChange, Action, record
+from urlshortener.accounts.history import AccountChange, AccountHistory, Action, record
 from urlshortener.clock import utc_now
 from urlshortener.database.base import Database, columns_of, fetch_all
 from urlshortener.database.schema import blocked_domains
@@ -101,6 +101,14 @@ class BlockedDomainStore:
                 await record(connection, self._database, change)
 
         await self._database.write(work)
+
+    async def find_last_block(self, principal: Principal, domain: str) -> tuple[datetime, datetime] | None:
+        """Return when a domain was last blocked and unblocked, or None if it is still blocked or never was."""
+        _require_admin(principal)
+        changes = await AccountHistory(self._database).list(principal, domain, 2)
+        times = {change.action: change.changed_at for change in changes}
+        start, end = times.get(Action.DOMAIN_BLOCKED), times.get(Action.DOMAIN_UNBLOCKED)
+        return (start, end) if start and end and start <= end else None
 
 
 def _require_admin(principal: Principal) -> None:

@@ -31,6 +31,7 @@ class BulkChange:
     expires_at: datetime | Unchanged | None = UNCHANGED
     expired_url: str | Unchanged | None = UNCHANGED
     adds_utm_after_expiry: bool = False  # whether each link adds the UTM parameters of its target to `expired_url`
+    promotes_expired_url: bool = False  # whether a target after expiry that has taken effect becomes the target
     add_tags: tuple[str, ...] = ()
     remove_tags: tuple[str, ...] = ()
     delete: bool = False
@@ -82,12 +83,13 @@ class BulkChange:
                 Message("%(code)s would end before it starts. This request changed nothing.", code=link.code),
                 "expires_at",
             )
+        current = dataclasses.replace(link, target=link.target_at(now)) if self.promotes_expired_url else link
         changed = dataclasses.replace(
             link,
-            target=self.new_target_of(link),
+            target=self.new_target_of(current),
             enabled=link.enabled if isinstance(self.enabled, Unchanged) else self.enabled,
             expires_at=expires_at,
-            expired_url=self._new_expired_url_of(link),
+            expired_url=self._new_expired_url_of(current),
             tags=tuple(sorted(tags)),
             deleted_at=now if self.delete else None,  # a deleted link only gets here to be restored
             updated_at=max(link.updated_at, now),

@@ -79,6 +79,17 @@ class Link:
     def is_deleted(self) -> bool:
         return self.deleted_at is not None
 
+    def has_expired(self, now: datetime) -> bool:
+        return self.expires_at is not None and self.expires_at <= now
+
+    def has_scheduled_target(self, now: datetime) -> bool:
+        """Whether the target after expiry will take effect later."""
+        return bool(self.expired_url) and self.expires_at is not None and self.expires_at > now
+
+    def target_at(self, now: datetime) -> str:
+        """Return the target after expiry if it has taken effect, otherwise the target."""
+        return self.expired_url if self.expired_url and self.has_expired(now) else self.target
+
     @property
     def destination(self) -> Destination:
         is_gone = not self.enabled or self.is_deleted

@@ -135,11 +135,16 @@ def _is_old_url_trusted(change: LinkChange, name: str, history: LinkHistory | No
 
 
 def find_invalid_fields(values: Mapping[str, Any], link: Link, now: datetime) -> set[str]:
-    """Return the fields with invalid values: too many tags, or an end that has passed or is before the start."""
+    """Return the fields with invalid values: too many tags, or an end that has passed or is before the start.
+
+    If the old target after expiry had taken effect and is now the target, the old target is outdated too.
+    """
     start, end = (values.get(name, getattr(link, name)) for name in DATE_FIELDS)
     has_passed = values.get("expires_at") and end <= now
-    dates = values.keys() & DATE_FIELDS if has_passed or (start and end and start >= end) else set()
-    return dates | {"tags"} if len(values.get("tags", ())) > MAX_TAGS else dates
+    invalid = values.keys() & DATE_FIELDS if has_passed or (start and end and start >= end) else set()
+    if has_passed and values.get("expired_url") == link.target:
+        invalid |= values.keys() & {"target"}
+    return invalid | {"tags"} if len(values.get("tags", ())) > MAX_TAGS else invalid
 
 
 def _changes_of(history: LinkHistory, name: str) -> Sequence[LinkChange]:

@@ -405,8 +405,8 @@ class LinkService:
     async def activity(
         self, principal: Principal, selection: ActivityFilter, limit: int, before: ChangeCursor | None = None
     ) -> Sequence[ActivityEntry]:
-        """Return who has created and changed links, newest first. Only admins may read them."""
-        principal.require(Role.ADMIN)
+        """Return who has created and changed links, newest first. Editors may read only their own entries."""
+        principal.require(Role.EDITOR if selection.name == principal.name else Role.ADMIN)
         if "\0" in f"{selection.name}{selection.code}":  # PostgreSQL would reject the statement
             return []
         with timeout_as_unavailable():

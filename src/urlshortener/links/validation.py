@@ -162,7 +162,9 @@ class LinkValidator:
         target = change.target if isinstance(change.target, Unchanged) else self._check_url(change.target, own_hosts)
         # A path would be added again each time that the request is repeated.
         if change.only_host and not (isinstance(target, str) and is_http(target) and split_origin(target)[1] == "/"):
-            raise InvalidBody(Message("To change only the host, enter it without a path, such as example.com."), "url")
+            raise InvalidBody(
+                Message("To change only the domain, enter it without a path, such as example.com."), "url"
+            )
         return dataclasses.replace(
             change,
             target=target,

@@ -1,6 +1,7 @@
 """The page "Blocked domains", requested like from a browser without JavaScript."""
 
 import re
+from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import AsyncMock
 
@@ -16,7 +17,10 @@ from urlshortener.accounts.people import People
 from urlshortener.accounts.sessions import Sessions
 from urlshortener.errors import StoreUnavailable
 from urlshortener.links import service
-from urlshortener.principal import Role, admin_of
+from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
+from urlshortener.links.link import Change
+from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.principal import ADMIN, Role, admin_of
 from urlshortener.web.dashboard import blocked_domains_page
 
 
@@ -29,6 +33,13 @@ async def disable(browser: httpx.AsyncClient, page: httpx.Response, label: str) 
     assert f'value="disable">{label}</button>' in page.text
     [path] = re.findall('action="(/ui/change[^"]+)"', page.text)
     return await browser.post(path, data={**hidden_fields(page), "action": "disable"}, follow_redirects=True)
+
+
+async def enable(browser: httpx.AsyncClient, page: httpx.Response, label: str) -> httpx.Response:
+    """Press the button that enables the links to a domain that was unblocked."""
+    [domain] = re.findall(f'name="enable" value="([^"]+)">{label}</button>', page.text)
+    codes = re.findall('name="code" value="([^"]+)"', page.text)
+    return await browser.post(PAGE, data={"code": codes, "enable": domain}, follow_redirects=True)
 
 
 async def block_and_disable(browser: httpx.AsyncClient, form: httpx.Response, domain: str) -> httpx.Response:
@@ -74,6 +85,59 @@ async def test_the_list_leads_to_blocking_a_domain_and_then_to_disabling_its_lin
 
     unblocked = await submit(browser, unblock="evil.example")
     assert follow(unblocked, "Show the disabled links") == "/ui?domain=evil.example&state=disabled"
+    assert "2 links were disabled while the domain was blocked: /bad, /worse" in text_of(unblocked)
+    assert "Enabled /bad, /worse." in text_of(await enable(browser, unblocked, "Enable 2 links"))
+    assert await found(browser, state="disabled") == []
+
+
+async def test_after_unblocking_links_that_were_disabled_for_another_reason_stay_disabled(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    for code in ("blocked", "earlier", "edited", "undone"):
+        await shorten(browser, "https://evil.example/", code=code)
+    await shorten(browser, "https://shop.evil.example/", code="subdomain")
+    await change(browser, action="disable", code="earlier")
+    clock.advance(hours=1)
+    for domain in ("shop.evil.example", "evil.example"):
+        await submit(browser, domain=domain)
+    undo, hosts = replace(ADMIN, name=f"{UNDO_NAME_PREFIX}admin"), OwnHosts((), ())
+    await links.service.update(undo, "undone", Change(enabled=False), hosts)
+    await change(browser, action="disable", code=["blocked", "edited", "subdomain"])
+    await links.service.update(ADMIN, "edited", Change(expired_url=GOOD), hosts)
+
+    unblocked = await submit(browser, unblock="evil.example")
+    assert "4 other links stay disabled." in text_of(unblocked)
+    await enable(browser, unblocked, "Enable 1 link")
+    assert await found(browser, state="active") == ["blocked"]
+
+
+async def test_the_links_can_be_enabled_later_and_are_checked_again(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    for code in ("kept", "edited"):
+        await shorten(browser, "https://evil.example/", code=code)
+    await disable(browser, await submit(browser, domain="evil.example"), "Disable 2 links")
+    clock.advance(hours=1)
+    await submit(browser, unblock="evil.example")
+    clock.advance(hours=1)
+    await shorten(browser, "https://evil.example/", code="later")
+    await change(browser, action="disable", code="later")
+
+    page = await browser.get(follow(await browser.get("/ui/activity"), "evil.example"))
+    await links.service.update(ADMIN, "edited", Change(target="https://evil.example/other"), OwnHosts((), ()))
+    assert "Enabled /kept." in text_of(await enable(browser, page, "Enable 2 links"))
+    assert "No links were changed." in text_of(await enable(browser, page, "Enable 2 links"))
+    assert await found(browser, state="active") == ["kept"]
+
+
+async def test_after_unblocking_too_many_disabled_links_are_enabled_in_the_activity(
+    browser: httpx.AsyncClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(blocked_domains_page, "_MAX_CHECKED_LINKS", 1)
+    for _ in range(2):
+        await shorten(browser, EVIL)
+    await disable(browser, await submit(browser, domain="evil.example"), "Disable 2 links")
+    unblocked = await submit(browser, unblock="evil.example")
     assert follow(unblocked, "Re-enable the links in “Activity”") == "/ui/activity"
     assert re.search("Re-enable the links .* Show the disabled links .* for other reasons", text_of(unblocked))
 

@@ -197,7 +197,9 @@ async def test_a_recent_backup_is_shown_before_the_warnings(
     browser: httpx.AsyncClient, findings: list[Finding]
 ) -> None:
     findings += [note("clock", "not synchronised"), ok(BACKUP, "the last one was made today")]
-    assert "Backups: the last one was made today. No errors, but" in text_of(await browser.get("/ui/health"))
+    assert "Backups: the last one was made today. The service is working, but" in text_of(
+        await browser.get("/ui/health")
+    )
 
 
 async def test_with_a_warning_the_page_does_not_say_that_everything_works(
@@ -205,7 +207,7 @@ async def test_with_a_warning_the_page_does_not_say_that_everything_works(
 ) -> None:
     findings.append(note("clock", "not synchronised"))
     text = text_of(await browser.get("/ui/health"))
-    assert "No errors, but check this The service is working." in text
+    assert "The service is working, but check the following" in text
     assert "Everything works." not in text
 
 

@@ -80,7 +80,7 @@ async def test_links_to_a_blocked_domain_are_marked(browser: httpx.AsyncClient, 
     await shorten(browser, "https://example.com/", code="never")
     links.blocked_domains.in_file = frozenset({"evil.example"})
     text = text_of(await browser.get("/ui"))
-    assert set(re.findall(r"(now|later|never) (?:until Jan 15, 2030, then another target )?blocked domain", text)) == {
+    assert set(re.findall(r"(now|later|never) (?:target changes on Jan 16, 2030 )?blocked domain", text)) == {
         "later",
         "now",
     }

@@ -7,8 +7,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.pages import change, follow, found, hidden_fields, press_undo, shorten, sign_in, text_of
-from urlshortener.accounts.people import People
+from tests.web.dashboard.pages import change, follow, found, hidden_fields, press_undo, shorten, text_of
 from urlshortener.errors import OutcomeUnknown, StoreUnavailable
 from urlshortener.links.history import changed_fields
 from urlshortener.links.link import Change, Link
@@ -16,7 +15,6 @@ from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN, Principal, Role
-from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE
 
 HOSTS = OwnHosts((), ())
 BEN = Principal("ben@example.org", Role.EDITOR)
@@ -234,33 +232,11 @@ async def test_a_change_of_all_matching_links_can_be_undone(
     assert after[0].version > before[0].version and not any(map(changed_fields, before, after))
 
 
-async def test_admins_can_undo_a_change_of_more_than_one_page_in_the_activity(
-    browser: httpx.AsyncClient, links: Links, people: People, clock: Clock
-) -> None:
-    await links.service.create_many(ADMIN, [NewLink(NEW)] * (LINKS_ON_A_PAGE - 1), HOSTS)
-    clock.advance(minutes=1)
-    page = await change_all(browser, action="disable")
-    assert 'id="undo"' not in page.text
-    activity = text_of(await browser.get(follow(page, "Review or undo recent changes")))
-    assert f"disabled {LINKS_ON_A_PAGE + 1} links" in activity and "Undo only these changes" in activity
-    await sign_in(browser, people, Role.EDITOR)
-    assert "an admin can undo it" in (await change_all(browser, action="enable")).text
-
-
 async def test_there_is_no_undo_if_all_links_would_redirect_to_a_blocked_domain(browser: httpx.AsyncClient) -> None:
     for domain in ("cat.example", "dog.example"):
         await browser.post("/ui/blocked-domains", data={"domain": domain}, follow_redirects=True)
     page = await act(browser, action="disable")
     assert "Disabled /cat, /dog." in text_of(page) and 'id="undo"' not in page.text
-
-
-async def test_more_than_one_page_of_deleted_links_is_restored_from_their_list(
-    browser: httpx.AsyncClient, links: Links
-) -> None:
-    await links.service.create_many(ADMIN, [NewLink(NEW)] * (LINKS_ON_A_PAGE - 1), HOSTS)
-    page = await change_all(browser, action="delete")
-    assert 'id="undo"' not in page.text
-    assert "Restore the selected links" in text_of(await browser.get(follow(page, "Show deleted links")))
 
 
 async def test_a_change_can_be_undone_after_the_changed_links_are_shown(browser: httpx.AsyncClient) -> None:
@@ -271,12 +247,3 @@ async def test_a_change_can_be_undone_after_the_changed_links_are_shown(browser:
     assert "new.example" in text_of(page)
     await press_undo(browser, page)
     assert await found(browser, q="old.example") == ["moved"]
-
-
-async def test_the_link_for_undoing_a_large_change_remains_with_the_changed_links(
-    browser: httpx.AsyncClient, links: Links
-) -> None:
-    await links.service.create_many(ADMIN, [NewLink(NEW)] * LINKS_ON_A_PAGE, HOSTS)
-    response = await change(browser, "/ui/change?state=active", action="disable", all="yes", total="27")
-    page = await browser.get(follow(await browser.get(response.headers["Location"]), "Show the changed links"))
-    assert "Disabled 27 links. Review or undo recent changes" in text_of(page)

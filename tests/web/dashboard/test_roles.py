@@ -26,6 +26,8 @@ REQUESTS = [
     ("POST", "/ui/account", Role.VIEWER),
     ("POST", "/ui", Role.EDITOR),
     ("POST", "/ui/links/cat", Role.EDITOR),
+    ("GET", "/ui/schedule/cat", Role.EDITOR),
+    ("POST", "/ui/schedule/cat", Role.EDITOR),
     ("POST", "/ui/change", Role.EDITOR),
     ("GET", "/ui/import", Role.EDITOR),
     ("POST", "/ui/import", Role.EDITOR),

@@ -17,6 +17,7 @@ HEALTH = f"{HOME}/health"
 ALL_CLICKS = f"{HOME}/clicks"
 COMPARE = f"{ALL_CLICKS}/compare"
 TAGS = f"{HOME}/tags"
+SCHEDULE = f"{HOME}/schedule"
 IMPORT = f"{HOME}/import"
 IMPORT_RESULT = IMPORT + "/{id}"
 

@@ -1,7 +1,7 @@
 """The page on which admins block domains, so that no new link can lead to them."""
 
 import re
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
@@ -14,16 +14,20 @@ from urlshortener.analytics.service import AnalyticsService
 from urlshortener.blocklist.store import BlockedDomain, BlockedDomainStore
 from urlshortener.errors import InvalidRequest, InvalidUrl, NotFound, Unavailable
 from urlshortener.links.blocked_domains import RELOAD_SECONDS
+from urlshortener.links.bulk_undo import UNDO_NAME_PREFIX
+from urlshortener.links.history import LinkHistory
 from urlshortener.links.link import Link
 from urlshortener.links.own_hosts import OwnHosts
+from urlshortener.links.reversal import SEARCHED_CHANGES, URL_FIELDS
 from urlshortener.links.selection import ACTIVE, DISABLED, EXPIRED, SCHEDULED, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, normalise_domain, normalise_url
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import BLOCKED_DOMAINS
-from urlshortener.web.dashboard.forms import read_form
+from urlshortener.web.dashboard.forms import read_fields
 from urlshortener.web.dashboard.link_form import error_message
+from urlshortener.web.dashboard.links.change_pages import ChangePages
 from urlshortener.web.dashboard.links.list_view import code_or_text
 from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
@@ -31,7 +35,7 @@ from urlshortener.web.public_url import PublicUrl
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
 _MAX_CHECKED_DOMAINS = 3  # each needs up to three searches
-_MAX_CHECKED_LINKS = 100  # expired links of each domain
+_MAX_CHECKED_LINKS = 100  # expired or disabled links of each domain
 _ADDRESS_OR_RANGE = re.compile(r"https?://(?P<address>[0-9.]*[0-9])\.?(?P<mask>/(\d\d?|(\d+\.)+\d+))?/?", re.IGNORECASE)
 
 
@@ -63,13 +67,13 @@ class BlockedDomainsPage:
         public_url: PublicUrl,
         now: Callable[[], datetime],
         *,
-        disable_links: Callable[[Request, Principal, str, str], Awaitable[Response]],
+        changes: ChangePages,
     ) -> None:
         self._store = store
         self._links = links
         self._analytics = analytics
         self._public_url = public_url
-        self._disable_links = disable_links
+        self._changes = changes
         self._now = now
 
     async def show(self, request: Request, principal: Principal) -> Response:
@@ -85,12 +89,21 @@ class BlockedDomainsPage:
         return await self._page(request, principal, domain=domain)
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Block or unblock a domain. With the field `disable`, also disable its links."""
-        form = await read_form(request)
+        """Block or unblock a domain. With the field `disable`, also disable its links.
+
+        With the field `enable`, enable the links in the form that are still disabled only because of the last block.
+        """
+        fields = await read_fields(request)
+        form = dict(fields)
         if "unblock" in form:
             domain = _domain_in(form["unblock"])
             await self._store.unblock(principal, domain)
             return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain, 'unblocked': 1})}")
+        if "enable" in form:
+            domain, shown = _domain_in(form["enable"]), {value for name, value in fields if name == "code"}
+            await self._store.reload()
+            codes = [code for code in await self._find_disabled_in_block(principal, domain) if code in shown]
+            return await self._changes.enable_links(request, principal, domain, codes)
         typed = form.get("domain", "")
         try:
             if link := await self._find_link(request, principal, typed):
@@ -103,7 +116,7 @@ class BlockedDomainsPage:
         if "disable" in form:
             await self._store.reload()  # the result depends on whether the domain is blocked
             with suppress(Unavailable):  # the next page says which links are left, and offers to disable them
-                return await self._disable_links(request, principal, domain, form.get(f"total:{domain}", ""))
+                return await self._changes.disable_domain(request, principal, domain, form.get(f"total:{domain}", ""))
         return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")
 
     async def _show_for_link(self, request: Request, principal: Principal, code: str) -> Response:
@@ -112,7 +125,7 @@ class BlockedDomainsPage:
             domain = self._current_domain(link) if link else ""
         except InvalidRequest as error:
             return await self._page(request, principal, error=error)
-        expired_code = link.code if link and self._target_after_expiry(link) else ""
+        expired_code = link.code if link and link.expired_url and link.has_expired(self._now()) else ""
         return await self._page(request, principal, domain=domain, expired_code=expired_code)
 
     async def _find_link(self, request: Request, principal: Principal, text: str) -> Link | None:
@@ -130,11 +143,7 @@ class BlockedDomainsPage:
 
     def _current_domain(self, link: Link) -> str:
         """Return the domain to which a link leads now. Raises InvalidUrl if it cannot be blocked."""
-        return _domain_of_target(self._target_after_expiry(link) or link.target)
-
-    def _target_after_expiry(self, link: Link) -> str | None:
-        """Return the target after expiry if the link has expired, otherwise None."""
-        return link.expired_url if link.expires_at is not None and link.expires_at <= self._now() else None
+        return _domain_of_target(link.target_at(self._now()))
 
     async def _page(
         self,
@@ -151,6 +160,10 @@ class BlockedDomainsPage:
         listed = await self._store.list(principal, _DOMAINS_ON_A_PAGE + 1, start)
         was_unblocked = "unblocked" in request.query_params
         parent = _parent_of(domain) if not self._store.current.find(_parent_of(domain)) else ""
+        codes_to_enable: Sequence[str] = ()
+        if domain and not blocking_domain:
+            with suppress(Unavailable):
+                codes_to_enable = await self._find_disabled_in_block(principal, domain)
         return await render(
             "blocked_domains.html",
             domain=domain,
@@ -163,6 +176,7 @@ class BlockedDomainsPage:
                 each for each in self._store.current.in_database or () if each.endswith(f".{domain}")
             ),
             was_unblocked=was_unblocked,
+            codes_to_enable=codes_to_enable,
             has_other_spaces=bool(domain) and await self._analytics.has_other_spaces(),
             typed=typed,
             errors={"domain": error_message(error)} if error else {},
@@ -174,6 +188,19 @@ class BlockedDomainsPage:
             reload_seconds=RELOAD_SECONDS,
             zone=reader_zone(request),
         )
+
+    async def _find_disabled_in_block(self, principal: Principal, domain: str) -> Sequence[str]:
+        """Return the codes of the links to a domain that were disabled during its last block, and can be enabled now.
+
+        Return no codes if the domain has too many disabled links. Raises Unavailable.
+        """
+        period = await self._store.find_last_block(principal, domain)
+        if period is None:
+            return []
+        page = await self._links.list(principal, _MAX_CHECKED_LINKS, None, LinkFilter(domain=domain, state=DISABLED))
+        codes = [] if page.next else [link.code for link in page.links if not self._links.blocked_domains_of(link)]
+        histories = await self._links.histories(principal, codes, SEARCHED_CHANGES)
+        return sorted(code for code, history in histories.items() if _was_disabled_between(history, *period))
 
     async def _find_with_redirects(self, principal: Principal, listed: Sequence[BlockedDomain]) -> Sequence[str]:
         """Return the most recently blocked domains that links may still redirect to. A parent covers its subdomains."""
@@ -209,6 +236,18 @@ class BlockedDomainsPage:
         with suppress(Unavailable):
             return await self._links.count(principal, selection, limit)
         return None
+
+
+def _was_disabled_between(history: LinkHistory, start: datetime, end: datetime) -> bool:
+    """Whether a link that is disabled now was disabled in this period, and has kept its URLs since then.
+
+    An undo does not count, because it disables the links of an intruder.
+    """
+    relevant = (change for change in history.changes if change.fields.keys() & {"enabled", *URL_FIELDS})
+    change = next(relevant, None)
+    if change is None or change.fields.keys() & URL_FIELDS:
+        return False
+    return start <= change.changed_at <= end and not change.changed_by.startswith(UNDO_NAME_PREFIX)
 
 
 def _domain_to_block(text: str, own_hosts: OwnHosts) -> str:

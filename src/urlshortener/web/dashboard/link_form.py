@@ -41,6 +41,7 @@ _LABELS = {
     "tags": Message("The tags"),
     "starts_at": Message("The start date"),
     "expires_at": Message("The expiry date"),
+    "switch_at": Message("The date"),
 }
 _TAG_CHECKBOXES = {"campaign_tag": "utm_campaign", "source_tag": "utm_source"}  # each turns a parameter into a tag
 
@@ -91,7 +92,7 @@ def read_new_link(form: Mapping[str, str], renamed: Mapping[str, str]) -> NewLin
         note=form.get("note"),
         tags=_tags_of(form, renamed),
         expires_at=read_time(form, "expires_at"),
-        expired_url=_with_campaign(with_scheme(form.get("expired_url", "")), target_of(form), form),
+        expired_url=with_campaign(with_scheme(form.get("expired_url", "")), target_of(form), form),
         forward_query=form.get("forward_query") or None,
         forward_path=bool(form.get("forward_path")),
         reuse=bool(form.get("reuse")),
@@ -160,7 +161,7 @@ def similar_link_form(link: Link, renamed: Mapping[str, str], zone: tzinfo, now:
     return {
         "url": url,
         **time_fields("expires_at", end, zone),
-        **_expired_url_fields(link.target, link.expired_url if end else None),
+        **expired_url_fields(link.target, link.expired_url if end else None),
         **_forwarding_fields(link),
         "title": "" if source and _has_word(title, source) else title,
         "note": " ".join((link.note or "").splitlines()),
@@ -181,7 +182,7 @@ def settings_form(link: Link, zone: tzinfo) -> dict[str, str]:
     Only fields that differ from their hidden copy are updated. So saving an outdated page does not undo later changes.
     """
     fields = _settings_fields(link, zone, *split_parameters(link.target))
-    fields |= _expired_url_fields(link.target, link.expired_url)
+    fields |= expired_url_fields(link.target, link.expired_url)
     return _with_hidden_fields(fields, fields, zone)
 
 
@@ -214,7 +215,7 @@ def _settings_fields(link: Link, zone: tzinfo, url: str, parameters: Mapping[str
     }
 
 
-def _expired_url_fields(target: str, expired_url: str | None) -> dict[str, str]:
+def expired_url_fields(target: str, expired_url: str | None) -> dict[str, str]:
     """If the target after expiry has the UTM parameters of the target, a checkbox stands for them."""
     url = without_copied_utm_parameters(target, expired_url) if expired_url else ""
     if url is None:
@@ -252,16 +253,16 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
 def _read_expired_url(form: Mapping[str, str], link: Link, new_target: str) -> str | None:
     """Return the target after expiry. If it has the link's UTM parameters, it follows changes to them."""
     if _is_edited(form, "expired_url"):
-        return _with_campaign(with_scheme(form.get("expired_url", "")), new_target, form)
-    saved = _expired_url_fields(link.target, link.expired_url)  # the form may be outdated
+        return with_campaign(with_scheme(form.get("expired_url", "")), new_target, form)
+    saved = expired_url_fields(link.target, link.expired_url)  # the form may be outdated
     follows_target = saved["keeps_utm"] and form.get("keeps_utm")
     has_new_campaign = raw_utm_parameters(new_target) != raw_utm_parameters(link.target)
     if _is_edited(form, "keeps_utm") or (follows_target and has_new_campaign):
-        return _with_campaign(saved["expired_url"], new_target, form)
+        return with_campaign(saved["expired_url"], new_target, form)
     return link.expired_url
 
 
-def _with_campaign(expired_url: str, target: str, form: Mapping[str, str]) -> str | None:
+def with_campaign(expired_url: str, target: str, form: Mapping[str, str]) -> str | None:
     """Add the UTM parameters of the target to an HTTP or HTTPS URL, if the form asks for it."""
     is_wanted = form.get("keeps_utm") and is_http(expired_url)
     return copy_utm_parameters(target, expired_url) if is_wanted else expired_url or None

@@ -30,7 +30,7 @@ from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.messages import Message, plural
 from urlshortener.principal import KEY_NAME_PREFIX, Principal
 from urlshortener.web.compression import accepts_gzip, compress_page, is_chosen_by_reader
-from urlshortener.web.dashboard import ACTIVITY, TAGS, UNDO, chart
+from urlshortener.web.dashboard import ACTIVITY, SCHEDULE, TAGS, UNDO, chart
 from urlshortener.web.dashboard.clicks.comparison import MAX_GRAPH_LINES, MAX_LINKS_WITH_PREVIOUS
 from urlshortener.web.dashboard.clicks.value_icons import value_icon
 from urlshortener.web.dashboard.clicks.view import MAX_LINKS_FOR_GRAPH, YESTERDAY, calendar_periods, format_start_of_day
@@ -276,6 +276,10 @@ def link_url(code: str) -> str:
     return "/ui/links/" + quote(code, safe="")
 
 
+def _schedule_url(code: str) -> str:
+    return f"{SCHEDULE}/{quote(code, safe='')}"
+
+
 def tag_url(tag: str) -> str:
     """The page with the clicks on the links with this tag."""
     if tag in (".", ".."):  # browsers would resolve these as relative paths; `normalise_tag` removes the space
@@ -313,6 +317,7 @@ _TEMPLATES = load_templates(__package__)
 _TEMPLATES.globals |= {
     "static_url": _static_url,
     "link_url": link_url,
+    "schedule_url": _schedule_url,
     "tag_color": tag_color,
     "tag_url": tag_url,
     "activity_url": _activity_url,

@@ -39,6 +39,7 @@ from urlshortener.web.dashboard import (
     LIVE,
     PEOPLE,
     QR_CODES,
+    SCHEDULE,
     TAGS,
     UNDO,
 )
@@ -64,6 +65,7 @@ from urlshortener.web.dashboard.language import language_route, translated
 from urlshortener.web.dashboard.links.change_pages import ChangePages
 from urlshortener.web.dashboard.links.link_page import LinkPages
 from urlshortener.web.dashboard.links.list_page import ListPages
+from urlshortener.web.dashboard.links.schedule_page import SchedulePage
 from urlshortener.web.dashboard.live_page import LivePage
 from urlshortener.web.dashboard.render import color_route, static_route, with_compression
 from urlshortener.web.dashboard.utm_parameters import Campaigns
@@ -94,6 +96,7 @@ def dashboard_routes(
     campaigns = Campaigns(links, now)
     lists = ListPages(links, analytics, campaigns, public_url, now, keys=api_keys)
     pages = LinkPages(links, analytics, clicks, public_url, now)
+    schedule = SchedulePage(links, public_url, now)
     groups = GroupPages(links, analytics, clicks)
     changes = ChangePages(links, public_url, lists.show_failed_change, now)
     imports = ImportPages(links, campaigns, public_url)
@@ -107,9 +110,7 @@ def dashboard_routes(
     activity = ActivityPage(links, credentials, account_history, public_url, now)
     undo = UndoPage(links, credentials, public_url, now)
     branding = BrandingPage(brands)
-    blocked = BlockedDomainsPage(
-        blocked_domains, links, analytics, public_url, now, disable_links=changes.disable_domain
-    )
+    blocked = BlockedDomainsPage(blocked_domains, links, analytics, public_url, now, changes=changes)
     export = FullExport(links, analytics, AuditTables(activity, people, api_keys, blocked_domains), public_url)
     routes = [
         language_route(sign_in),
@@ -118,6 +119,8 @@ def dashboard_routes(
         sign_in.protect(HOME, lists.create, "POST", Role.EDITOR),
         sign_in.protect("/ui/links/{code:path}", pages.show),
         sign_in.protect("/ui/links/{code:path}", pages.update, "POST", Role.EDITOR),
+        sign_in.protect(SCHEDULE + "/{code:path}", schedule.show, role=Role.EDITOR),
+        sign_in.protect(SCHEDULE + "/{code:path}", schedule.submit, "POST", Role.EDITOR),
         sign_in.protect(ALL_CLICKS, groups.show_all),
         sign_in.protect(COMPARE, ComparisonPage(links, analytics, clicks, public_url).show),
         sign_in.protect(TAGS, groups.show_tags),

@@ -20,7 +20,14 @@ def parse_change_cursor(text: str) -> ChangeCursor | None:
     parts = _CURSOR.fullmatch(text)
     if not parts or not is_link_key(parts[3]):
         return None
+    at = parse_change_time(parts[1])
+    return ChangeCursor(at, parts[3], int(parts[2])) if at else None
+
+
+def parse_change_time(text: str) -> datetime | None:
+    """Parse a time in ISO 8601 format. Return None if it is invalid, or not in YEARS."""
     try:
-        return ChangeCursor(datetime.fromisoformat(parts[1]).astimezone(UTC), parts[3], int(parts[2]))
+        at = datetime.fromisoformat(text).astimezone(UTC)
     except (ValueError, OverflowError):
         return None
+    return at if at.year in YEARS else None

@@ -144,7 +144,8 @@ class ActivityPage:
         """Return the message that confirms the preceding change of a link, or an empty string."""
         message = message_of(action, "1", [code]) if is_link_key(code) else ""
         if message and action == "restore":
-            return with_restore_note(message, self._links, (await self._links.get_many(principal, [code])).values())
+            restored = (await self._links.get_many(principal, [code])).values()
+            return with_restore_note(message, has_blocked_links=any(map(self._links.blocked_domains_of, restored)))
         return message
 
     async def download(self, request: Request, principal: Principal) -> Response:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import datetime
 from urllib.parse import urlencode
 
 from starlette.datastructures import QueryParams
@@ -17,7 +17,7 @@ from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import ACTIVITY
-from urlshortener.web.dashboard.activity.cursor import YEARS, format_change_cursor, parse_change_cursor
+from urlshortener.web.dashboard.activity.cursor import format_change_cursor, parse_change_cursor, parse_change_time
 from urlshortener.web.dashboard.activity.target_summary import MAX_ORIGINS
 from urlshortener.web.dashboard.forms import parse_count, read_fields
 from urlshortener.web.dashboard.render import redirect, show_progress
@@ -109,9 +109,9 @@ def _find_blocked_domain(links: LinkService, text: str) -> str:
 
 def _read_range(form: Mapping[str, str], origins: Sequence[str]) -> ChangeRange:
     """Raises InvalidBody."""
-    with suppress(KeyError, ValueError, OverflowError):
-        since, until = (datetime.fromisoformat(form[name]).astimezone(UTC) for name in ("since", "until"))
-        changes = ChangeRange(form["author"], form["field"], since, until, origins)
-        if changes.can_be_undone and since.year in YEARS and until.year in YEARS:
+    since, until = (parse_change_time(form.get(name, "")) for name in ("since", "until"))
+    if since and until:
+        changes = ChangeRange(form.get("author", ""), form.get("field", ""), since, until, origins)
+        if changes.can_be_undone:
             return changes
     raise InvalidBody(Message("The form is not complete."))

@@ -11,6 +11,7 @@ from urlshortener.links.tags import split_tags
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.link_form import read_end, with_scheme
 from urlshortener.web.dashboard.links.list_view import ListView
+from urlshortener.web.dashboard.links.schedule_form import read_scheduled_change
 from urlshortener.web.dashboard.links.target_form import read_target_change
 
 TAG_ACTIONS = {"rename_tag", "delete_tag"}
@@ -43,6 +44,8 @@ def read_change(form: Mapping[str, str], view: ListView) -> BulkChange:
         raise InvalidBody(Message("Type a tag first."), "tag")
     if action == "set_target":
         return read_target_change(form)
+    if action == "schedule":
+        return read_scheduled_change(form)
     if action in EXPIRY_ACTIONS:
         return _read_expiry(form)
     changes = {

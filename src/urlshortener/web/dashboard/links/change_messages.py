@@ -1,11 +1,9 @@
 """The titles of changes to many links, and the messages that confirm them."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
 from starlette.datastructures import QueryParams
 
-from urlshortener.links.link import Link
-from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.forms import COUNT
 from urlshortener.web.dashboard.links.change_form import TAG_ACTIONS
@@ -22,6 +20,10 @@ ACTIONS = {
     "rename_tag": (Message("Rename the tag “%(old_tag)s” to “%(tag)s”"), Message("Renamed the tag on %(links)s.")),
     "delete_tag": (Message("Remove the tag “%(tag)s” from %(links)s"), Message("Deleted the tag from %(links)s.")),
     "set_target": (Message("Change the target of %(links)s"), Message("Changed the target of %(links)s.")),
+    "schedule": (
+        Message("Schedule a change of target for %(links)s"),
+        Message("Scheduled a change of target for %(links)s."),
+    ),
     "set_end": (
         Message("Set the expiry date of %(links)s to %(end)s"),
         Message("Changed the expiry date of %(links)s."),
@@ -55,7 +57,13 @@ _UNDO_RESULTS = {
     "undo_failed": Message("Could not undo the change to %(links)s."),
 }
 # After these actions have been undone, the list reports the opposite action.
-OPPOSITES = {"add_tag": "remove_tag", "remove_tag": "add_tag", "enable": "disable", "disable": "enable"}
+_OPPOSITES = {
+    "add_tag": "remove_tag",
+    "remove_tag": "add_tag",
+    "enable": "disable",
+    "disable": "enable",
+    "delete": "restore",
+}
 _IMPORT_RESULTS = {"update": Message("Updated %(links)s.")}
 _RESULTS = {action: result for action, (_, result) in ACTIONS.items()} | _UNDO_RESULTS | _IMPORT_RESULTS
 _ADDED_TAG = Message("Added the tag “%(tag)s” to %(links)s.")
@@ -78,9 +86,16 @@ def message_of(action: str, count: str, codes: Collection[str], tag: str = "") -
     return translate(message, links=names or count_links(int(count)), tag=tag)
 
 
-def with_restore_note(message: str, service: LinkService, restored: Iterable[Link]) -> str:
+def undo_result(action: str, *, undone: int, failed: int) -> str:
+    """Return the result for `message_of` after an action was undone. The arguments are numbers of links."""
+    if failed:
+        return "undo_partly_failed" if undone else "undo_failed"
+    return _OPPOSITES.get(action, "undo")
+
+
+def with_restore_note(message: str, *, has_blocked_links: bool) -> str:
     """Append a note if some of the restored links stay disabled."""
-    if message and any(map(service.blocked_domains_of, restored)):
+    if message and has_blocked_links:
         return f"{message} {translate(_RESTORED_AS_DISABLED)}"
     return message
 
@@ -98,7 +113,7 @@ def tag_message(query: QueryParams) -> str:
 
 
 def is_large_change(query: QueryParams) -> bool:
-    """Whether the list confirms a change with too many links or steps for "Undo". Admins can undo it in "Activity"."""
+    """Whether the list confirms a change of more than one page of links, or one that needed several steps."""
     action, count = query.get("done", ""), query.get("count", "")
-    can_be_undone = action in ACTIONS.keys() - {"erase", *TAG_ACTIONS}
+    can_be_undone = action in ACTIONS.keys() - {"erase", *TAG_ACTIONS} and "undone" not in query
     return can_be_undone and bool(COUNT.fullmatch(count)) and (int(count) > LINKS_ON_A_PAGE or "in_steps" in query)

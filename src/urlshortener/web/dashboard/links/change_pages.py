@@ -31,9 +31,11 @@ from urlshortener.web.dashboard.links.change_form import (
     expiry_action,
     read_change,
 )
-from urlshortener.web.dashboard.links.change_messages import ACTIONS, OPPOSITES
+from urlshortener.web.dashboard.links.change_messages import ACTIONS, undo_result
+from urlshortener.web.dashboard.links.large_undo import LargeChange, UndoProgress, find_undo_time, undo_step
 from urlshortener.web.dashboard.links.list_undo import Undo, apply_undo, find_undo
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, ListView
+from urlshortener.web.dashboard.links.schedule_form import is_submitted, show_schedule_form
 from urlshortener.web.dashboard.links.target_form import is_confirmed, show_target_form
 from urlshortener.web.dashboard.render import (
     count_links,
@@ -60,6 +62,9 @@ _FIELDS_OF_A_STEP = (
     "previewed_only_host",
     "end",
     "expired_url",
+    "switch_at",
+    "switch_at_time",
+    "keeps_utm",
     "zone",
     "asked_at",
     "tag_page_query",
@@ -98,6 +103,8 @@ class ChangePages:
         undo = Undo.parse(dict(fields).get("undo_action", ""), [text for name, text in fields if name == "undo"])
         if undo.versions:
             return await self._undo(request, principal, undo)
+        if large_change := LargeChange.read(dict(fields)):
+            return await self._undo_large_change(request, principal, large_change, UndoProgress.read(fields))
         try:
             return await self._change(request, principal, dict(fields), codes)
         except InvalidRequest as error:
@@ -112,6 +119,13 @@ class ChangePages:
         return await self._apply(
             principal, ListView(domain=domain), form, (), self._public_url.own_hosts(request.scope)
         )
+
+    async def enable_links(self, request: Request, principal: Principal, domain: str, codes: Sequence[str]) -> Response:
+        """Enable these links, and show the list of the links to a domain."""
+        view, form = ListView(domain=domain), {"action": "enable"}
+        if not codes:
+            return _finished(view, form, 0)
+        return await self._apply(principal, view, form, codes, self._public_url.own_hosts(request.scope))
 
     async def _change(
         self, request: Request, principal: Principal, form: Mapping[str, str], codes: Sequence[str]
@@ -132,7 +146,7 @@ class ChangePages:
             return redirect(await self._comparison_url(principal, view, codes))
         if form.get("action") == "erase":
             return _finished(view, form, await self._erase(principal, codes))
-        if form.get("action") == "set_target":
+        if form.get("action") in ("set_target", "schedule"):
             return await self._change_target(principal, view, form, codes, own_hosts)
         return await self._apply(principal, view, form, codes, own_hosts)
 
@@ -148,11 +162,14 @@ class ChangePages:
     async def _change_target(
         self, principal: Principal, view: ListView, form: Mapping[str, str], codes: Sequence[str], own_hosts: OwnHosts
     ) -> Response:
-        """Apply a target whose preview was confirmed. Otherwise, or after an error, show the form."""
-        show_form = partial(
-            show_target_form, self._links, principal, view, form, codes, own_hosts=own_hosts, now=self._now()
-        )
-        if not is_confirmed(form):
+        """Apply a new target, now or from a date, if its form was confirmed. Otherwise, show that form."""
+        arguments = self._links, principal, view, form, codes
+        if form["action"] == "schedule":
+            show_form, is_ready = partial(show_schedule_form, *arguments, now=self._now()), is_submitted(form)
+        else:
+            show_form = partial(show_target_form, *arguments, own_hosts=own_hosts, now=self._now())
+            is_ready = is_confirmed(form)
+        if not is_ready:
             return await show_form()
         try:
             return await self._apply(principal, view, form, codes, own_hosts)
@@ -180,7 +197,10 @@ class ChangePages:
         *,
         codes: Sequence[str],
     ) -> Response:
-        """Redirect after a change of at most one page of links. The list offers "Undo" if that is possible."""
+        """Redirect after a change that was made in one request. The list offers "Undo" if that is possible."""
+        if len(codes) > LINKS_ON_A_PAGE:
+            at = await find_undo_time(self._links, principal, form["action"], changed, own_hosts)
+            return _finished(view, form, len(changed), at=at)
         if form["action"] == "delete":  # the list offers to restore them
             return redirect(view.url_of(HOME, deleted=codes))
         undo = await find_undo(self._links, principal, form["action"], changed, own_hosts)
@@ -192,12 +212,26 @@ class ChangePages:
     async def _undo(self, request: Request, principal: Principal, undo: Undo) -> Response:
         """Undo the preceding action. If that fails for some links, the list names them, and offers to select them."""
         failed = await apply_undo(self._links, principal, undo, self._public_url.own_hosts(request.scope))
-        if failed:
-            result = "undo_failed" if len(failed) == len(undo.versions) else "undo_partly_failed"
-        else:
-            result = OPPOSITES.get(undo.action, "undo")
+        result = undo_result(undo.action, undone=len(undo.versions) - len(failed), failed=len(failed))
         codes = failed or list(undo.versions)
         return redirect(self._view(request).url_of(HOME, done=result, count=len(codes), changed=codes))
+
+    async def _undo_large_change(
+        self, request: Request, principal: Principal, change: LargeChange, progress: UndoProgress
+    ) -> Response:
+        """Do the next step of the undo. Then show the progress, or return to the list."""
+        view, own_hosts = self._view(request), self._public_url.own_hosts(request.scope)
+        progress = await undo_step(self._links, principal, change, progress, own_hosts)
+        if progress.cursor:
+            title, fields = translate(Message("Undo the change")), [*change.fields.items(), *progress.fields]
+            processed = progress.undone + progress.failed
+            return await show_progress(title, view.url_of("/ui/change"), fields, processed, change.count)
+        result = undo_result(change.action, undone=progress.undone, failed=progress.failed)
+        codes = progress.failed_codes if len(progress.failed_codes) == progress.failed else ()
+        notes = {"undone": 1, **({"restored_as_disabled": 1} if progress.restored_as_disabled else {})}
+        return redirect(
+            view.url_of(HOME, done=result, count=progress.failed or progress.undone, changed=codes, **notes)
+        )
 
     async def _erase(self, principal: Principal, codes: Sequence[str]) -> int:
         """Erase deleted links permanently, and return their number. Links that have been restored are kept."""
@@ -232,7 +266,7 @@ class ChangePages:
         processed, count = processed + changed.count, count + len(modified)
         if changed.next is None and form["action"] in TAG_ACTIONS:
             return await self._finish_tag(principal, view, form, count)
-        if changed.next is None and 0 < count == len(modified) <= LINKS_ON_A_PAGE:
+        if changed.next is None and 0 < count == len(modified):
             codes = [link.code for link in modified]
             return await self._return_to_list(principal, view, form, modified, own_hosts, codes=codes)
         if changed.next is None:
@@ -318,18 +352,26 @@ def _next_step_fields(form: Mapping[str, str], total: int) -> dict[str, str]:
 
 
 def _finished(
-    view: ListView, form: Mapping[str, str], count: int, codes: Sequence[str] = (), undo: Undo | None = None
+    view: ListView,
+    form: Mapping[str, str],
+    count: int,
+    codes: Sequence[str] = (),
+    undo: Undo | None = None,
+    *,
+    at: datetime | None = None,
 ) -> Response:
     """Return to the list. It offers to undo the action, and to select the links in `codes` again.
 
-    If they stayed selected, the next action could include them unnoticed.
+    If they stayed selected, the next action could include them unnoticed. `at` is the time of a LargeChange.
     """
     undo = undo or Undo()
     changed = [code for code in codes if code not in undo.versions]  # keeps the URL short
     tags = normalise_tags(split_tags(form["tag"])) if form["action"] == "add_tag" else ()
     added = tags if len(tags) == 1 else ()  # the message names only a single tag
     result = {"done": form["action"], "count": count, "changed": changed, "undo": undo.items, "added": added}
-    if 0 < count <= LINKS_ON_A_PAGE and "cursor" in form and not codes:  # the codes of earlier steps are not known
+    if at:
+        result["at"] = at.isoformat()
+    elif 0 < count <= LINKS_ON_A_PAGE and "cursor" in form and not codes:  # the codes of earlier steps are not known
         result["in_steps"] = 1
     return redirect(view.url_of(HOME, **result))
 

@@ -55,6 +55,7 @@ from urlshortener.web.dashboard.links.change_messages import (
     with_block_note,
     with_restore_note,
 )
+from urlshortener.web.dashboard.links.large_undo import LargeChange
 from urlshortener.web.dashboard.links.list_undo import Undo
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, SORTS, STATES, ListView, common_tags
 from urlshortener.web.dashboard.links.list_view import PERIODS as LIST_PERIODS
@@ -82,7 +83,7 @@ from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import local_end
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
-_UNDO_PARAMETERS = "done", "count", "undo", "in_steps"  # kept when the view changes, so "Undo" stays available
+_UNDO_PARAMETERS = "done", "count", "undo", "at", "in_steps"  # they keep "Undo" available in another view
 _MAX_NAMED_LINKS = 3  # in a message
 _NEW_LINK_AGE = timedelta(minutes=2)  # a younger link has probably not been shared yet
 
@@ -314,6 +315,7 @@ class ListPages:
             message=with_block_note(message, request.query_params, blocked_domain),
             deleted=deleted,
             undo=undo,
+            large_change=LargeChange.read(request.query_params),
             result={name: request.query_params.getlist(name) for name in _UNDO_PARAMETERS},
             has_undo_failed=request.query_params.get("done") in ("undo_failed", "undo_partly_failed"),
             is_large_change=is_large_change(request.query_params),
@@ -370,7 +372,8 @@ class ListPages:
         is_listed = any(tag in link.tags for link in page.links if not codes or link.code in codes)
         named = existing if len(existing) == len(codes) <= _MAX_NAMED_LINKS else ()
         message = message_of(action, count, named, tag if is_listed else "")
-        return with_restore_note(message, self._links, existing.values()) if action == "restore" else message
+        has_blocked = action == "restore" and any(map(self._links.blocked_domains_of, existing.values()))
+        return with_restore_note(message, has_blocked_links=has_blocked or "restored_as_disabled" in query)
 
     async def _count(self, principal: Principal, view: ListView, page: LinkPage) -> int | None:
         """How many links match the filters. None without filters, and while the links cannot be counted."""

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from starlette.requests import Request
 
@@ -23,6 +23,7 @@ _CHANGED_FIELDS = {
     "remove_tag": {"tags"},
     "set_target": {"target"},
     "update": {"target", "title", "tags"},  # by an import
+    "schedule": {"target", "expires_at", "expired_url"},
     "set_end": {"expires_at"},
     "remove_end": {"expires_at"},
     "set_expired_url": {"expired_url"},
@@ -44,7 +45,7 @@ class Undo:
     @classmethod
     def parse(cls, action: str, items: Iterable[str]) -> "Undo":
         """Parse items such as `3,sale`, and ignore invalid ones. An action that cannot be undone has no links."""
-        if action not in _CHANGED_FIELDS:
+        if not is_undone_from_history(action):
             return cls()
         matches = list(filter(None, map(_ITEM.fullmatch, items)))
         return cls(action, {match[2]: int(match[1]) for match in matches[:LINKS_ON_A_PAGE]})
@@ -60,6 +61,11 @@ class Undo:
         return [f"{version},{code}" for code, version in self.versions.items()]
 
 
+def is_undone_from_history(action: str) -> bool:
+    """Whether the action is undone from the history. Deleted links are restored instead."""
+    return action in _CHANGED_FIELDS
+
+
 async def find_undo(
     links: LinkService, principal: Principal, action: str, changed: Sequence[Link], own_hosts: OwnHosts
 ) -> Undo | None:
@@ -67,7 +73,7 @@ async def find_undo(
 
     Return None if it cannot be undone, for example because all old expiry dates have passed, or a domain is blocked.
     """
-    if action not in _CHANGED_FIELDS:
+    if not is_undone_from_history(action):
         return None
     try:
         histories = await links.histories(principal, [link.code for link in changed], SEARCHED_CHANGES)
@@ -91,7 +97,17 @@ def _find_latest_change(link: Link, history: LinkHistory, action: str) -> LinkCh
     """Return the change that the action has just made to a link, or None if it left the link as it was."""
     # The version would not identify the change, because a write that is retried after it has succeeded increases it.
     at_that_time = (change for change in history.changes if change.changed_at == link.updated_at)
-    return next((change for change in at_that_time if _is_result_of(change, action)), None)
+    return next((_part_to_undo(change, action) for change in at_that_time if is_result_of(change, action)), None)
+
+
+def _part_to_undo(change: LinkChange, action: str) -> LinkChange:
+    """If scheduling has made the target after expiry the target, it stays the target, and only the schedule is removed.
+
+    The old expiry date has passed, so it cannot be restored.
+    """
+    if action != "schedule" or "target" not in change.fields:
+        return change
+    return replace(change, fields={name: (None, new) for name, (_, new) in change.fields.items() if name != "target"})
 
 
 def _old_values(change: LinkChange) -> Change:
@@ -121,8 +137,9 @@ async def _undo_own_change(
     history = await links.history(principal, link.code, SEARCHED_CHANGES)
     change = history.find(undo.versions[code])
     # The codes and versions come from the browser, so the change must match the message.
-    if change is None or change.changed_by != principal.name or not _is_result_of(change, undo.action):
+    if change is None or change.changed_by != principal.name or not is_result_of(change, undo.action):
         return False
+    change = _part_to_undo(change, undo.action)
     if is_undone(change, link, history):
         return True
     if was_changed_again(change, history):
@@ -132,7 +149,8 @@ async def _undo_own_change(
     return True
 
 
-def _is_result_of(change: LinkChange, action: str) -> bool:
+def is_result_of(change: LinkChange, action: str) -> bool:
+    """Whether the action can have made this change. It must be one that is undone from the history."""
     if not change.fields.keys() <= _CHANGED_FIELDS[action]:
         return False
     if action == "update":

@@ -80,8 +80,8 @@ async def show_target_form(
         except InvalidRequest as preview_error:
             error = preview_error
     total = len(inspected) if codes else await service.count(principal, selection)
-    has_other_pages = await _has_other_pages(service, principal, view, codes)
-    can_suggest = total == len(links) and not has_other_pages and not form.get("new_target")
+    can_extend = await has_other_pages(service, principal, view, codes)
+    can_suggest = total == len(links) and not can_extend and not form.get("new_target")
     searches = {ListView().search_url_for(link.target) for link in links}
     back_url = view.url_of(HOME, selected=codes)
     response = await render(
@@ -89,7 +89,7 @@ async def show_target_form(
         links=links,
         is_all=not codes,
         total=total,
-        has_other_pages=has_other_pages,
+        has_other_pages=can_extend,
         has_uninspected_links=total > len(inspected),
         new_target=form.get("new_target", _shared_address(links) if can_suggest else ""),
         keep_parameters=bool(form.get("keep_parameters")),
@@ -115,7 +115,7 @@ async def show_target_form(
     return response
 
 
-async def _has_other_pages(service: LinkService, principal: Principal, view: ListView, codes: Sequence[str]) -> bool:
+async def has_other_pages(service: LinkService, principal: Principal, view: ListView, codes: Sequence[str]) -> bool:
     """Whether a full page of a filtered list is selected, and more links match. The user may have meant all of them."""
     if len(codes) < LINKS_ON_A_PAGE or view.selection == ALL:
         return False

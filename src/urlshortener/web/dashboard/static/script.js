@@ -65,7 +65,8 @@ function prepare(root) {
   for (const button of root.querySelectorAll(".links .icon[data-copy]")) button.title = button.ariaLabel;
   for (const button of root.querySelectorAll("[data-share]")) button.hidden = !navigator.share;
   for (const link of root.querySelectorAll("header nav a")) {
-    const isParent = location.pathname.startsWith(link.pathname === "/ui" ? "/ui/links/" : `${link.pathname}/`);
+    const prefixes = link.pathname === "/ui" ? ["/ui/links/", "/ui/schedule/"] : [`${link.pathname}/`];
+    const isParent = prefixes.some((prefix) => location.pathname.startsWith(prefix));
     link.ariaCurrent = link.pathname === location.pathname ? "page" : isParent ? "true" : null;
   }
   showHost();
@@ -835,7 +836,7 @@ document.addEventListener("input", ({ target }) => {
 
 // "Valid until" is the last day of the old target, which is easy to get wrong. So show when the new target begins.
 function showUsedFromHints(root) {
-  for (const url of root.querySelectorAll("#expired_url, #expired-url")) {
+  for (const url of root.querySelectorAll("details #expired_url, #expired-url")) {
     const { end, expires_at: date = end, expires_at_time: time, remove_dates: removal } = url.form.elements;
     const start = new Date(`${date.value}T${time?.value || "24:00"}Z`); // parsed and formatted as UTC, so it is unchanged
     const format = { dateStyle: "long", timeStyle: time?.value ? "short" : undefined, hourCycle: "h23", timeZone: "UTC" };

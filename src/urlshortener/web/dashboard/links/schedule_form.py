@@ -1,0 +1,104 @@
+"""The form that makes links lead to another target from a certain date.
+
+The date is stored as their expiry date, and the URL as their target after expiry.
+"""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+
+from starlette.responses import Response
+
+from urlshortener.errors import ExpiryInPast, InvalidBody, InvalidRequest
+from urlshortener.link_key import is_link_key
+from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.reversal import DATE_FIELDS
+from urlshortener.links.selection import LinkFilter
+from urlshortener.links.service import LinkService
+from urlshortener.messages import Message
+from urlshortener.principal import Principal
+from urlshortener.web.dashboard import HOME
+from urlshortener.web.dashboard.date_fields import read_time
+from urlshortener.web.dashboard.link_form import error_messages, with_scheme
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, ListView
+from urlshortener.web.dashboard.links.target_form import has_other_pages
+from urlshortener.web.dashboard.render import render
+
+SWITCH_AT = "switch_at"
+
+_NOT_IN_FUTURE = Message("Choose a future date or time.")
+
+
+def is_submitted(form: Mapping[str, str]) -> bool:
+    """False if the user has only opened the form for many links, or has extended its selection."""
+    return SWITCH_AT in form and not ("all" in form and "code" in form)
+
+
+def read_url_and_time(form: Mapping[str, str]) -> tuple[str, datetime]:
+    """Return the new target, and when it takes effect. Raises InvalidBody."""
+    at = read_time(form, SWITCH_AT)
+    if at is None:
+        raise InvalidBody(_NOT_IN_FUTURE, SWITCH_AT)
+    url = with_scheme(form.get("expired_url", ""))
+    if not url:
+        raise InvalidBody(Message("Enter the new target."), "expired_url")
+    return url, at
+
+
+def read_scheduled_change(form: Mapping[str, str]) -> BulkChange:
+    """Return the change for many links. Raises InvalidBody."""
+    url, at = read_url_and_time(form)
+    adds_utm = bool(form.get("keeps_utm"))
+    return BulkChange(expires_at=at, expired_url=url, adds_utm_after_expiry=adds_utm, promotes_expired_url=True)
+
+
+def schedule_errors(error: InvalidRequest | None) -> Mapping[str, str]:
+    """Like `error_messages`, but without mentioning an expiry date, which this form does not show."""
+    if isinstance(error, ExpiryInPast):
+        error = InvalidBody(_NOT_IN_FUTURE, SWITCH_AT)
+    elif error and error.field in DATE_FIELDS:
+        error = InvalidBody(Message("The change must be later than the start date (“Valid from”)."), SWITCH_AT)
+    return error_messages(error, [SWITCH_AT, "expired_url"])
+
+
+async def show_schedule_form(
+    service: LinkService,
+    principal: Principal,
+    view: ListView,
+    form: Mapping[str, str],
+    codes: Sequence[str],
+    *,
+    now: datetime,
+    error: InvalidRequest | None = None,
+) -> Response:
+    """Show the form for these links, or without `codes`, for all that match the view. Raises InvalidRequest."""
+    selection = LinkFilter(codes=tuple(filter(is_link_key, codes))) if codes else view.selection
+    links = (await service.list(principal, LINKS_ON_A_PAGE, selection=selection)).links
+    if not links:
+        raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
+    total = await service.count(principal, selection)
+    back_url = view.url_of(HOME, selected=codes)
+    response = await render(
+        "schedule_many.html",
+        links=links,
+        codes=codes,
+        total=total,
+        has_other_pages=await has_other_pages(service, principal, view, codes),
+        form=_shown_fields(form),
+        errors=schedule_errors(error),
+        view=view,
+        states=STATES,
+        back_url=back_url,
+        zone=view.zone,
+        now=now,
+    )
+    response.headers["HX-Push-Url"] = "false" if SWITCH_AT in form else back_url  # reloading shows the list
+    return response
+
+
+def _shown_fields(form: Mapping[str, str]) -> Mapping[str, str]:
+    """Return what was typed into this form, or else the URL from "Change target", unless it was only a part of one."""
+    empty = dict.fromkeys(("expired_url", "keeps_utm", SWITCH_AT, f"{SWITCH_AT}_time"), "")
+    if SWITCH_AT in form:
+        return {**empty, **form}
+    is_partial_url = form.get("only_host") or form.get("keep_parameters")
+    return {**empty, "expired_url": "" if is_partial_url else form.get("new_target", ""), "keeps_utm": "on"}
