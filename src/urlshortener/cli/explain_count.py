@@ -63,6 +63,6 @@ def _explain_state(subject: str, count: str, link: Link) -> Finding:
         return note(subject, f"{count}; the link was deleted and no longer redirects")
     if not link.enabled:
         return note(subject, f"{count}; the link is disabled and does not redirect")
-    if link.expires_at is not None and link.expires_at <= utc_now():
+    if link.has_expired(utc_now()):
         return note(subject, f"{count}; the link expired at {link.expires_at}")
     return ok(subject, f"{count}; the link exists and redirects. HEAD requests are not counted")

@@ -102,7 +102,7 @@ class BlockedDomainsPage:
         if "enable" in form:
             domain, shown = _domain_in(form["enable"]), {value for name, value in fields if name == "code"}
             await self._store.reload()
-            codes = [code for code in await self._find_disabled_in_block(principal, domain) if code in shown]
+            codes = [code for code in await self._find_disabled_during_block(principal, domain) if code in shown]
             return await self._changes.enable_links(request, principal, domain, codes)
         typed = form.get("domain", "")
         try:
@@ -163,7 +163,7 @@ class BlockedDomainsPage:
         codes_to_enable: Sequence[str] = ()
         if domain and not blocking_domain:
             with suppress(Unavailable):
-                codes_to_enable = await self._find_disabled_in_block(principal, domain)
+                codes_to_enable = await self._find_disabled_during_block(principal, domain)
         return await render(
             "blocked_domains.html",
             domain=domain,
@@ -189,7 +189,7 @@ class BlockedDomainsPage:
             zone=reader_zone(request),
         )
 
-    async def _find_disabled_in_block(self, principal: Principal, domain: str) -> Sequence[str]:
+    async def _find_disabled_during_block(self, principal: Principal, domain: str) -> Sequence[str]:
         """Return the codes of the links to a domain that were disabled during its last block, and can be enabled now.
 
         Return no codes if the domain has too many disabled links. Raises Unavailable.

@@ -209,7 +209,7 @@ class ListPages:
     async def _copy(self, principal: Principal, code: str, new_code: str, own_hosts: OwnHosts) -> Link:
         """Create a link with the same settings as an existing one. Raises InvalidRequest."""
         old = await self._links.get(principal, code)
-        if old.expires_at and old.expires_at <= self._now():
+        if old.has_expired(self._now()):
             raise InvalidRequest(Message("This link has expired. Change or remove its expiry date first."))
         if domain_of(old.code):
             raise InvalidRequest(Message("New links can only be created on the default domain."))

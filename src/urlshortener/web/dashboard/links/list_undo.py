@@ -101,9 +101,10 @@ def _find_latest_change(link: Link, history: LinkHistory, action: str) -> LinkCh
 
 
 def _part_to_undo(change: LinkChange, action: str) -> LinkChange:
-    """If scheduling has made the target after expiry the target, it stays the target, and only the schedule is removed.
+    """Return the part of a change that the undo reverses.
 
-    The old expiry date has passed, so it cannot be restored.
+    Scheduling replaces the target if an earlier scheduled change has taken effect. The date of that change has passed
+    and cannot be restored, so the undo keeps the current target and removes only the new schedule.
     """
     if action != "schedule" or "target" not in change.fields:
         return change

@@ -9,10 +9,8 @@ from datetime import datetime
 from starlette.responses import Response
 
 from urlshortener.errors import ExpiryInPast, InvalidBody, InvalidRequest
-from urlshortener.link_key import is_link_key
 from urlshortener.links.bulk_change import BulkChange
 from urlshortener.links.reversal import DATE_FIELDS
-from urlshortener.links.selection import LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -20,7 +18,7 @@ from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.date_fields import read_time
 from urlshortener.web.dashboard.link_form import error_messages, with_scheme
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, ListView
-from urlshortener.web.dashboard.links.target_form import has_other_pages
+from urlshortener.web.dashboard.links.target_form import has_other_pages, read_selected
 from urlshortener.web.dashboard.render import render
 
 SWITCH_AT = "switch_at"
@@ -71,15 +69,11 @@ async def show_schedule_form(
     error: InvalidRequest | None = None,
 ) -> Response:
     """Show the form for these links, or without `codes`, for all that match the view. Raises InvalidRequest."""
-    selection = LinkFilter(codes=tuple(filter(is_link_key, codes))) if codes else view.selection
-    links = (await service.list(principal, LINKS_ON_A_PAGE, selection=selection)).links
-    if not links:
-        raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
-    total = await service.count(principal, selection)
+    links, total = await read_selected(service, principal, view, codes)
     back_url = view.url_of(HOME, selected=codes)
     response = await render(
         "schedule_many.html",
-        links=links,
+        links=links[:LINKS_ON_A_PAGE],
         codes=codes,
         total=total,
         has_other_pages=await has_other_pages(service, principal, view, codes),
@@ -96,7 +90,7 @@ async def show_schedule_form(
 
 
 def _shown_fields(form: Mapping[str, str]) -> Mapping[str, str]:
-    """Return what was typed into this form, or else the URL from "Change target", unless it was only a part of one."""
+    """Return the submitted values. A new form starts with the URL from "Change target", if that URL is complete."""
     empty = dict.fromkeys(("expired_url", "keeps_utm", SWITCH_AT, f"{SWITCH_AT}_time"), "")
     if SWITCH_AT in form:
         return {**empty, **form}

@@ -62,11 +62,8 @@ async def show_target_form(
     Without `codes`, the form is for all links that match the filters of the view. `error` is the reason why a
     confirmed change has failed.
     """
-    selection = LinkFilter(codes=tuple(filter(is_link_key, codes))) if codes else view.selection
-    inspected = (await service.list(principal, _INSPECTED_LINKS, selection=selection)).links
+    inspected, total = await read_selected(service, principal, view, codes)
     links = inspected[:LINKS_ON_A_PAGE]
-    if not links:
-        raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
     if "suggested_target" in form:
         form = {**form, "new_target": form["suggested_target"]}
     # An empty field is not an error if the user only extends the selection.
@@ -79,7 +76,6 @@ async def show_target_form(
             changes = list(zip(inspected, targets, strict=True))
         except InvalidRequest as preview_error:
             error = preview_error
-    total = len(inspected) if codes else await service.count(principal, selection)
     can_extend = await has_other_pages(service, principal, view, codes)
     can_suggest = total == len(links) and not can_extend and not form.get("new_target")
     searches = {ListView().search_url_for(link.target) for link in links}
@@ -97,7 +93,7 @@ async def show_target_form(
         loses_paths=any(_has_path(link.target) and not _has_path(new) for link, new in changes if is_http(new)),
         previews={link.code: describe_url_change(link.target, new) for link, new in changes[:LINKS_ON_A_PAGE]},
         removed=sorted({part for link, new in changes for part in removed_parts(link.target, new)}),
-        has_inactive_links=any(not link.enabled or (link.expires_at and link.expires_at <= now) for link in inspected),
+        has_inactive_links=any(not link.enabled or link.has_expired(now) for link in inspected),
         now=now,
         is_suggested="suggested_target" in form,
         is_first_view="new_target" not in form,
@@ -113,6 +109,20 @@ async def show_target_form(
     # Reloading shows the list. A preview must not add another entry to the browser's history.
     response.headers["HX-Push-Url"] = "false" if "new_target" in form else back_url
     return response
+
+
+async def read_selected(
+    service: LinkService, principal: Principal, view: ListView, codes: Sequence[str]
+) -> tuple[Sequence[Link], int]:
+    """Return the newest 100 selected links, and their total number. Raises InvalidBody if there are none.
+
+    Without `codes`, all links that match the view are selected.
+    """
+    selection = LinkFilter(codes=tuple(filter(is_link_key, codes))) if codes else view.selection
+    links = (await service.list(principal, _INSPECTED_LINKS, selection=selection)).links
+    if not links:
+        raise InvalidBody(Message("These links have been changed or deleted. Reload the page."))
+    return links, len(links) if codes else await service.count(principal, selection)
 
 
 async def has_other_pages(service: LinkService, principal: Principal, view: ListView, codes: Sequence[str]) -> bool:
