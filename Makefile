@@ -29,7 +29,7 @@ test: ## Run the unit and integration tests, or selected tests: make test ARGS="
 	@scripts/setup dev servers
 	@$(IN_MEMORY) $(BIN)/pytest $(or $(ARGS),$(IN_PARALLEL) $(UNIT_AND_INTEGRATION) -m "not slow")
 
-test-slow: ## Run the slow integration tests: random sequences, query plans, a killed broker
+test-slow: ## Run the slow integration tests: failovers, random sequences, query plans
 	@scripts/setup dev servers
 	@$(IN_MEMORY) $(BIN)/pytest $(IN_PARALLEL) $(UNIT_AND_INTEGRATION) -m slow
 

@@ -13,6 +13,8 @@ from tests.local_servers.redis import Redis, RedisSentinel
 from urlshortener.analytics.redis.connection import Command, RedisClient, RedisServer, Sentinels
 from urlshortener.errors import StoreUnavailable
 
+pytestmark = pytest.mark.slow
+
 Connect = Callable[..., RedisClient]
 
 

@@ -16,6 +16,8 @@ from urlshortener.analytics.redis.repository import RedisAnalytics
 from urlshortener.analytics.repository import RecordResult
 from urlshortener.errors import StoreUnavailable
 
+pytestmark = pytest.mark.slow
+
 
 def sentinels_of(group: RedisSentinel) -> Sentinels:
     return Sentinels(group.hosts, group.master_name, group.password)

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Never, cast
 from unittest import mock
 
+import pytest
 from aiormq.abc import DeliveredMessage
 from aiormq.exceptions import ChannelInvalidStateError, DeliveryError, PublishError
 from hypothesis import settings
@@ -27,6 +28,8 @@ from tests.events.spools import append_event, identities, simulate_kill
 from urlshortener.events.amqp import AmqpPublisher, Broker, Topology
 from urlshortener.events.amqp.connection import Connection, ConnectionLost
 from urlshortener.events.spool.spool import Spool, SpoolBatch
+
+pytestmark = pytest.mark.slow
 
 Identity = tuple[str, int]
 

@@ -35,6 +35,8 @@ from urlshortener.errors import OutcomeUnknown, StoreUnavailable
 from urlshortener.links.link import Change, Draft, Link
 from urlshortener.links.sql_repository import SqlLinkRepository
 
+pytestmark = pytest.mark.slow
+
 WAITING_FOR_STANDBY = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
 
 
@@ -77,7 +79,6 @@ async def test_a_commit_without_a_reply_has_an_unknown_outcome_and_a_retry_creat
         assert [link.id for link in (await store.page(10)).links if link.code != "taken"] == [new.id]
 
 
-@pytest.mark.slow
 async def test_a_create_that_is_retried_after_losing_the_connection_at_any_byte_creates_one_link(
     postgresql: Postgresql, database: str
 ) -> None:

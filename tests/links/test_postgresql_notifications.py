@@ -27,6 +27,8 @@ from urlshortener.database.postgresql_connect import Servers
 from urlshortener.links.link import Change
 from urlshortener.links.sql_repository import SqlLinkRepository
 
+pytestmark = pytest.mark.slow
+
 
 async def next_notification(notifications: "asyncio.Queue[str]", seconds: float) -> str:
     async with asyncio.timeout(seconds):

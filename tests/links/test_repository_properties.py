@@ -25,6 +25,8 @@ from urlshortener.errors import CodeTaken, InvalidRequest, KeyReused
 from urlshortener.links.link import Draft, Link
 from urlshortener.links.sql_repository import SqlLinkRepository
 
+pytestmark = pytest.mark.slow
+
 _NEW = st.builds(
     lambda code, key, body, chosen: draft(code, key=key, body_digest=body, code_was_chosen=chosen),
     st.sampled_from(["ant", "bee", "cat", "dog"]),

@@ -158,6 +158,7 @@ async def test_the_documentation_names_the_roles_of_every_operation(app: Any) ->
         assert "must have the role <code>viewer</code>" in (await client.get("/docs")).text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", Role)
 @pytest.mark.parametrize(("space_of_key", "space"), [("", ""), ("team", "team"), ("team", ""), ("", "team")])
 async def test_every_operation_accepts_exactly_the_roles_that_it_needs_in_their_own_space(

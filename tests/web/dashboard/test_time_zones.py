@@ -24,9 +24,9 @@ async def times(browser: httpx.AsyncClient, stats: SqliteAnalytics, clock: Clock
     """The times of the clicks by people on /cat in the last 60 days. Their intervals vary, so that the days differ."""
     await shorten(browser, "https://example.com/", code="cat", tags="pets")
     times = [clock.at - timedelta(minutes=n * 280 + n * n % 270) for n in range(300)]
-    for number, at in enumerate(reversed(times)):
-        bot = access_event("cat", 1000 + number, at, user_agent="curl/8.0")
-        await stats.record([access_event("cat", number, at), bot])
+    people = [access_event("cat", number, at) for number, at in enumerate(times)]
+    bots = [access_event("cat", 1000 + number, at, user_agent="curl/8.0") for number, at in enumerate(times)]
+    await stats.record(sorted(people + bots, key=lambda event: event.at_us))
     return times
 
 
