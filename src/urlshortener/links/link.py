@@ -86,6 +86,10 @@ class Link:
         """Whether the target after expiry will take effect later."""
         return bool(self.expired_url) and self.expires_at is not None and self.expires_at > now
 
+    def uses_expired_url(self, now: datetime) -> bool:
+        """Whether the target after expiry has taken effect."""
+        return bool(self.expired_url) and self.has_expired(now)
+
     def target_at(self, now: datetime) -> str:
         """Return the target after expiry if it has taken effect, otherwise the target."""
         return self.expired_url if self.expired_url and self.has_expired(now) else self.target

@@ -1,5 +1,6 @@
 """The page with the links that an import created."""
 
+import html
 import re
 import sqlite3
 from contextlib import closing
@@ -8,9 +9,9 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.web.conftest import Links
+from tests.web.conftest import Clock, Links
 from tests.web.dashboard.imports import TABLE, TableForm, check, finish, send
-from tests.web.dashboard.pages import found, hidden_fields, shorten, text_of
+from tests.web.dashboard.pages import change, follow, found, hidden_fields, shorten, text_of
 from urlshortener.links.own_hosts import own_hosts
 from urlshortener.links.validation import NewLink
 from urlshortener.principal import ADMIN
@@ -141,3 +142,30 @@ async def test_the_result_of_one_row_uses_the_singular(browser: httpx.AsyncClien
     address = (await send(browser, TableForm(page.text).fields)).headers["Location"]
     assert "Delete this link…" in text_of(await browser.get(address))
     assert "This short link will stop working." in text_of(await browser.post(address, data={}))
+
+
+async def test_the_list_can_show_and_change_only_the_imported_links(browser: httpx.AsyncClient, clock: Clock) -> None:
+    await shorten(browser, "https://example.com/", code="earlier")
+    clock.advance(microseconds=1)
+    preview = await check(browser, "url,code\nexample.com/a,ant\nexample.com/b,bee\n")
+    result = await browser.get((await send(browser, TableForm(preview.text).fields)).headers["Location"])
+    clock.advance(microseconds=1)
+    await shorten(browser, "https://example.com/", code="later")
+    page = await browser.get(follow(result, "Show in the list"), follow_redirects=True)
+    assert sorted(await found(browser, **page.url.params)) == ["ant", "bee"]
+    assert "Created: Nov 23, 2026, 10:00 ×" in text_of(page)
+
+    path = f"/ui/change?{page.url.params}"
+    assert f'action="{html.escape(path)}"' in page.text
+    question = await change(browser, path, action="disable", all="yes")
+    assert "Created: Nov 23, 2026, 10:00" in text_of(question)
+    await browser.post(path, data=hidden_fields(question))
+    assert sorted(await found(browser, state="disabled")) == ["ant", "bee"]
+
+
+@pytest.mark.parametrize(
+    "text", ["today", "2026-11-23T10:00Z", "2026-11-24/2026-11-23", "0001-01-01T00:00+01:00/9999-12-31", "//"]
+)
+async def test_an_invalid_time_of_an_import_is_ignored(browser: httpx.AsyncClient, text: str) -> None:
+    await shorten(browser, "https://example.com/", code="ant")
+    assert await found(browser, during=text) == ["ant"]

@@ -374,7 +374,7 @@ async def test_a_search_for_the_code_of_a_deleted_link_offers_to_restore_it(brow
 
 async def test_the_changed_links_show_their_new_target_after_expiry(browser: httpx.AsyncClient) -> None:
     done = await change(browser, action="set_expiry", end="2030-01-01", expired_url="a.example", code=["cat1", "dog"])
-    assert (await result_of(browser, done)).count("Target after expiry: https://a.example/") == 2
+    assert (await result_of(browser, done)).count("Target from Jan 2, 2030, 00:00: https://a.example/") == 2
 
 
 async def test_the_confirmation_names_the_newest_links_that_match(browser: httpx.AsyncClient, clock: Clock) -> None:

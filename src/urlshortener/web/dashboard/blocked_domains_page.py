@@ -125,7 +125,7 @@ class BlockedDomainsPage:
             domain = self._current_domain(link) if link else ""
         except InvalidRequest as error:
             return await self._page(request, principal, error=error)
-        expired_code = link.code if link and link.expired_url and link.has_expired(self._now()) else ""
+        expired_code = link.code if link and link.uses_expired_url(self._now()) else ""
         return await self._page(request, principal, domain=domain, expired_code=expired_code)
 
     async def _find_link(self, request: Request, principal: Principal, text: str) -> Link | None:

@@ -19,6 +19,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard.clicks.reader import Clicks
 from urlshortener.web.dashboard.labels import FORWARD_QUERY_LABELS, ROLE_NAMES
 from urlshortener.web.dashboard.render import truncate
+from urlshortener.web.dashboard.scheduled_changes import Schedule
 from urlshortener.web.translation import local_end, local_time, translate, translate_to_html
 
 _MAX_LENGTH = 200  # of a value
@@ -38,8 +39,11 @@ _NAMES = {
     "starts_at": Message("the start date"),
     "expires_at": Message("the expiry date"),
     "expired_url": Message("the target after expiry"),
+    "scheduled_at": Message("the time of the scheduled change"),
+    "scheduled_url": Message("the scheduled target"),
     "forward_query": Message("the forwarding of parameters"),
 }
+_URL_FIELDS = {*URL_FIELDS, "scheduled_url"}
 # Translators: the object in "disabled %(link)s" and similar texts
 _THE_LINK = Message("the link")
 _FORWARDING = Message("forwarding to subpages")
@@ -71,9 +75,9 @@ def describe(
 ) -> Markup:
     """Return what somebody did as HTML, for example `changed the title from “Shoes” to “Boots”`.
 
-    `fields` is as in LinkChange. `max_text_length` limits each value, except URLs. With `for_undo`, the current
-    value comes first, followed by the one that will be restored. If `link` is given, the first change names it:
-    `changed the title of /shoes from …`.
+    `fields` comes from a LinkChange or from `with_schedule`. `max_text_length` limits each value, except URLs. With
+    `for_undo`, the current value comes first, followed by the one that will be restored. If `link` is given, the first
+    change names it: `changed the title of /shoes from …`.
     """
     parts: list[Message] = []
     for name, (before, after) in fields.items():
@@ -81,9 +85,12 @@ def describe(
         if name in ("deleted_at", "enabled", "forward_path"):
             parts.append(_describe_switch(name, named_link, is_set=bool(after)))
             continue
+        if name == "schedule":
+            parts.append(_describe_schedule(after or before, named_link, zone, is_added=bool(after)))
+            continue
         label = _label(_NAMES.get(name, name), named_link)
         old, new = (_format(name, value, zone, max_text_length) for value in (before, after))
-        if name in URL_FIELDS and before and after:
+        if name in _URL_FIELDS and before and after:
             parts.append(_compare_urls(label, before, after, for_undo=for_undo))
         else:
             parts.append(_preview_undo(label, old, new) if for_undo else _describe_field(label, old, new))
@@ -134,6 +141,15 @@ def _describe_switch(name: str, link: str, *, is_set: bool) -> Message:
         # Translators: %(link)s is a code, a number of links, or "the link"
         return Message("enabled %(link)s", link=link) if is_set else Message("disabled %(link)s", link=link)
     return Message("deleted %(link)s", link=link) if is_set else Message("restored %(link)s", link=link)
+
+
+def _describe_schedule(schedule: Schedule, link: str, zone: tzinfo, *, is_added: bool) -> Message:
+    time, url = local_time(schedule.at, zone), truncate(schedule.url, _MAX_LENGTH)
+    details = _URL.format(translate(Message("Target from %(time)s: %(url)s", time=time, url=url)))
+    link = link or _THE_LINK
+    if is_added:
+        return Message("scheduled a change of target for %(link)s %(details)s", link=link, details=details)
+    return Message("removed the scheduled change of %(link)s %(details)s", link=link, details=details)
 
 
 def _describe_field(label: str, old: str, new: str) -> Message:
@@ -219,12 +235,12 @@ def _format(name: str, value: Any, zone: tzinfo, max_text_length: int) -> str:
         return ""
     if name == "expires_at":
         return local_end(datetime.fromisoformat(value), zone)
-    if name == "starts_at":
+    if name in ("starts_at", "scheduled_at"):
         return local_time(datetime.fromisoformat(value), zone)
     if name == "forward_query":
         value = translate(FORWARD_QUERY_LABELS[value])
     text = ", ".join(value) if name == "tags" else str(value)
-    if name in URL_FIELDS:
+    if name in _URL_FIELDS:
         return _URL.format(truncate(text, _MAX_LENGTH))
     return Message("“%(text)s”", text=truncate(text, max_text_length))
 

@@ -12,6 +12,7 @@ from urlshortener.links.range_undo import ChangeRange
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.activity.target_summary import TARGET_CHANGED, TargetSummary, summarise_targets
 from urlshortener.web.dashboard.change_descriptions import count_that_fit
+from urlshortener.web.dashboard.scheduled_changes import Schedule, new_schedule, shared_schedule
 
 _ROWS_ON_A_PAGE = 20
 _WEIGHT_OF_COMBINED_ROW = 2
@@ -21,6 +22,7 @@ _MAX_PAUSE_OF_CREATIONS, _MAX_PAUSE_OF_CHANGES = timedelta(minutes=2), timedelta
 _MAX_ENTRIES = 250  # on a page; this limits its time and its memory, because an entry can need 100 kB
 
 _CREATED = Message("created %(link)s")
+_SCHEDULED = Message("scheduled a change of target for %(link)s")
 _ACTIONS = {
     ("target", True): TARGET_CHANGED,  # only if `summarise_targets` can describe the changes
     ("enabled", False): Message("disabled %(link)s"),
@@ -58,6 +60,7 @@ class LinkRow:
     entries: Sequence[ActivityEntry]  # newest first
     action: str = ""  # what was done, with the placeholder `link` for the number of links; empty for a single entry
     targets: TargetSummary | None = None  # if the row combines changes of targets
+    schedule: Schedule | None = None  # if the row combines scheduled changes
     may_continue: bool = False  # whether the next page may have more such entries
 
     @property
@@ -73,7 +76,8 @@ class LinkRow:
     def change_range(self) -> ChangeRange:
         """The changes in a combined row. It also includes the rest of a request that continues on another page."""
         newest, oldest = self.entries[0].change, self.entries[-1].change
-        field, origins = next(iter(newest.fields), ""), self.targets.before.origins if self.targets else ()
+        field = next(iter(newest.fields)) if len(newest.fields) == 1 else ""
+        origins = self.targets.before.origins if self.targets else ()
         return ChangeRange(newest.changed_by, field, oldest.changed_at, newest.changed_at, origins)
 
     @property
@@ -149,6 +153,9 @@ def _combine(run: Sequence[ActivityEntry]) -> Sequence[LinkRow]:
     if action == TARGET_CHANGED:
         if targets := summarise_targets([entry.change for entry in run]):
             return [LinkRow(run, targets.action, targets)]
+    elif action == _SCHEDULED:
+        if schedule := shared_schedule([entry.change for entry in run]):
+            return [LinkRow(run, action, schedule=schedule)]
     elif action:
         return [LinkRow(run, _tag_action(run) or action)]
     return [LinkRow([entry]) for entry in run]
@@ -180,6 +187,8 @@ def _action(change: LinkChange) -> str:
     """Describe a change as if it applied to several links. Return an empty string if it needs a row of its own."""
     if not change.fields:
         return _CREATED
+    if new_schedule(change):
+        return _SCHEDULED
     (name, (_, new)), *others = change.fields.items()
     return "" if others else _ACTIONS.get((name, bool(new)), "")
 

@@ -26,7 +26,7 @@ from urlshortener.web.dashboard.imports.table import PART_ROWS
 from urlshortener.web.dashboard.imports.updates import UpdateResult
 from urlshortener.web.dashboard.link_counts import ExportedClicks
 from urlshortener.web.dashboard.links.list_undo import Undo
-from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, ListView
+from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, ListView, TimeRange
 from urlshortener.web.dashboard.links.qr_codes import MAX_QR_CODES, links_to_load, show_qr_codes
 from urlshortener.web.dashboard.render import ask_to_confirm, count_links, redirect, render, show_progress
 from urlshortener.web.public_url import PublicUrl
@@ -76,7 +76,10 @@ class ImportResultPage:
         self._public_url = public_url
 
     async def show(self, request: Request, principal: Principal) -> Response:
-        """Show the links that were created from a table, or their QR codes, or send them as a CSV file."""
+        """Show the links that were created from a table, or their QR codes, or send them as a CSV file.
+
+        With the parameter `list`, redirect to the list of links, filtered by the time of the import.
+        """
         state = _read_state(request)
         total = await self._links.count_created(principal, state.key_prefix)
         if not total and not state.existing:
@@ -85,6 +88,8 @@ class ImportResultPage:
         if "csv" in request.query_params:
             clicks = ExportedClicks(self._links, self._analytics)
             return await csv_file(clicks.read, principal, await self._all_created(principal, state, total), origin)
+        if "list" in request.query_params:
+            return redirect(await self._list_url(principal, state, total))
         if "qr" in request.query_params:
             found = await self._links.find_created(principal, state.key_prefix, links_to_load(request))
             now = self._analytics.calendar.now()
@@ -173,6 +178,15 @@ class ImportResultPage:
         )
         question = translate(Message("%(action)s?"), action=action)
         return await ask_to_confirm(request.url.path, {}, question, " ".join(map(translate, consequences)), action)
+
+    async def _list_url(self, principal: Principal, state: ImportState, total: int) -> str:
+        """Return the URL of a list of the links that the importing person created during the import."""
+        links = await self._all_created(principal, state, total) if total else ()
+        if not links:
+            raise NotFound(_NO_LINKS)
+        times = [link.created_at for link in links]
+        history = await self._links.history(principal, links[0].code, 1)
+        return ListView(created_by=history.created_by or "", during=TimeRange(min(times), max(times))).url()
 
     async def _all_created(self, principal: Principal, state: ImportState, total: int) -> Sequence[Link]:
         """Load the links of a table with one query for each thousand rows, so that no query is slow."""

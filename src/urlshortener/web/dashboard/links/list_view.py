@@ -41,6 +41,7 @@ _OPTIONAL_PREFIX = re.compile(r"^(?:https?://)?(?:www\.(?=[\w-]+\.\w))?", re.IGN
 _URL = re.compile(r"(?:https?://|www\.)[\w-]+\.\w\S*", re.IGNORECASE)
 _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
+_YEARS = range(1970, 3000)
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
 
 STATES = {
@@ -62,6 +63,26 @@ SORTS = {
 
 
 @dataclass(frozen=True, slots=True)
+class TimeRange:
+    """Two exact times, both inclusive. Its text is the value of a query parameter."""
+
+    first: datetime
+    last: datetime
+
+    @classmethod
+    def parse(cls, text: str) -> "TimeRange | None":
+        """Return None if the text is invalid."""
+        try:
+            first, last = (datetime.fromisoformat(part).astimezone(UTC) for part in text.split("/"))
+        except (ValueError, OverflowError):
+            return None
+        return cls(first, last) if first <= last and first.year in _YEARS and last.year in _YEARS else None
+
+    def __str__(self) -> str:
+        return f"{self.first.isoformat()}/{self.last.isoformat()}".replace("+00:00", "Z")
+
+
+@dataclass(frozen=True, slots=True)
 class ListView:
     """What the list shows. The fields are the parameters of its URL, so that a view can be shared."""
 
@@ -74,6 +95,7 @@ class ListView:
     state: str = ""  # a key of STATES
     since: date | None = None  # only links created on or after this day
     until: date | None = None  # only links created on or before this day
+    during: TimeRange | None = None  # only links created in this time, such as those of an import
     sort: str = CREATED  # a key of SORTS
     period: str = ""  # a key of PERIODS
     after: str = ""  # the cursor of the page
@@ -98,6 +120,7 @@ class ListView:
             state if state in STATES else "",
             _parse_day(query.get("since", "")),
             _parse_day(query.get("until", "")),
+            TimeRange.parse(query.get("during", "")),
             sort if sort in SORTS else CREATED,
             period if period in PERIODS else "",
             query.get("after", ""),
@@ -125,7 +148,7 @@ class ListView:
     @property
     def has_other_filters(self) -> bool:
         """Whether there are filters other than the text and the state."""
-        return any((self.tag, self.domain, self.target, self.created_by, self.since, self.until))
+        return any((self.tag, self.domain, self.target, self.created_by, self.since, self.until, self.during))
 
     @property
     def has_ranking(self) -> bool:
@@ -136,6 +159,10 @@ class ListView:
     def selection(self) -> LinkFilter:
         """The filter for this view."""
         text = self.q if any(search_words(self.q)) else ""
+        start, end = self._midnight(self.since), self._midnight(self.until and self.until + timedelta(days=1))
+        if self.during:
+            first, after_last = self.during.first, self.during.last + timedelta.resolution
+            start, end = max(start or first, first), min(end or after_last, after_last)
         return LinkFilter(
             text=text,
             by_words=bool(text),
@@ -145,8 +172,8 @@ class ListView:
             created_by=self.created_by or None,
             with_earlier_keys=bool(self.earlier_keys),
             state=self.state or None,
-            created_after=self._midnight(self.since),
-            created_before=self._midnight(self.until and self.until + timedelta(days=1)),
+            created_after=start,
+            created_before=end,
         )
 
     @property
@@ -240,4 +267,4 @@ def _parse_day(text: str) -> date | None:
         day = date.fromisoformat(text)
     except ValueError:
         return None
-    return day if 1970 <= day.year < 3000 else None
+    return day if day.year in _YEARS else None

@@ -1,0 +1,90 @@
+"""Recognises scheduled changes of target in the history, which stores them as an expiry date and a URL.
+
+Described as an expiry, a change on 1 March would appear as "valid until 28 February".
+"""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from urlshortener.links.history import LinkChange, LinkHistory
+from urlshortener.links.link import Link
+from urlshortener.links.url_parameters import raw_utm_parameters, replace_parameters
+from urlshortener.messages import Message
+
+_STORED_FIELDS = "expires_at", "expired_url"
+_MAX_SHARED_URL_LENGTH = 200
+
+_Fields = Mapping[str, tuple[Any, Any]]  # as in LinkChange
+
+
+class Schedule(NamedTuple):
+    """From the time `at`, a link leads to `url`."""
+
+    at: datetime
+    url: str
+
+
+def with_schedule(change: LinkChange, link: Link | None, history: LinkHistory | None) -> _Fields:
+    """Return the fields of a change for `describe`.
+
+    A scheduled change that was added or removed becomes the field `schedule`, whose values are a Schedule or None.
+    One that was edited becomes `scheduled_at` and `scheduled_url`. In all other cases, the fields are unchanged.
+    """
+    if change.fields.keys().isdisjoint(_STORED_FIELDS):
+        return change.fields
+    ends, urls = (change.fields.get(name) or _unchanged(name, change, link, history) for name in _STORED_FIELDS)
+    old, new = (_pending(end, url, change.changed_at) for end, url in zip(ends, urls, strict=True))
+    others = {name: values for name, values in change.fields.items() if name not in _STORED_FIELDS}
+    if old and new:
+        edited = {"scheduled_at": ends, "scheduled_url": urls}
+        return others | {name: (before, after) for name, (before, after) in edited.items() if before != after}
+    if old:  # if the date remains, the link now expires
+        remaining = {"expires_at": ends[1], "expired_url": urls[1] if urls[1] != old.url else None}
+        return others | {"schedule": (old, None)} | {name: (None, value) for name, value in remaining.items() if value}
+    if ends[0] and urls[0]:  # an earlier change has taken effect
+        has_become_target = change.fields.get("target", (None, None))[1] == urls[0]
+        return others | {"schedule": (None, new)} if new and has_become_target else change.fields
+    if new:
+        replaced = {name: (before, None) for name in _STORED_FIELDS if (before := change.fields.get(name, [None])[0])}
+        return others | replaced | {"schedule": (None, new)}
+    return change.fields
+
+
+def _unchanged(name: str, change: LinkChange, link: Link | None, history: LinkHistory | None) -> tuple[Any, Any]:
+    """Return the value of a field at the time of a change, twice. It is None if the history does not go back so far."""
+    if link is None or history is None or history.find(change.version) is None:
+        return None, None
+    later = (each for each in reversed(history.changes) if each.version > change.version and name in each.fields)
+    value = next((each.fields[name][0] for each in later), getattr(link, name))
+    text = value.isoformat() if isinstance(value, datetime) else value
+    return text, text
+
+
+def _pending(end: str | None, url: str | None, now: datetime) -> Schedule | None:
+    return Schedule(at, url) if end and url and (at := datetime.fromisoformat(end)) > now else None
+
+
+def new_schedule(change: LinkChange) -> Schedule | None:
+    """Return the schedule if a change has set both its time and its URL, and nothing else."""
+    if change.fields.keys() != {*_STORED_FIELDS}:
+        return None
+    return _pending(change.fields["expires_at"][1], change.fields["expired_url"][1], change.changed_at)
+
+
+def shared_schedule(changes: Sequence[LinkChange]) -> Schedule | None:
+    """Return the schedule that all these changes have set. If their URLs differ in UTM parameters, `url` says so.
+
+    Return None if they differ in anything else, or if the URL is too long to show.
+    """
+    schedules = {new_schedule(change) for change in changes}
+    shared, *others = schedules if len(schedules) == 1 else {each and _without_utm(each) for each in schedules}
+    if others or shared is None or len(shared.url) > _MAX_SHARED_URL_LENGTH:
+        return None
+    if len(schedules) == 1:
+        return shared
+    return Schedule(shared.at, Message("%(url)s (with different UTM parameters)", url=shared.url))
+
+
+def _without_utm(schedule: Schedule) -> Schedule:
+    return Schedule(schedule.at, replace_parameters(schedule.url, raw_utm_parameters(schedule.url), ()))
