@@ -8,10 +8,12 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.dashboard.pages import change, hidden_fields, shorten, text_of
+from urlshortener.links.history import LinkChange
 from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard.labels import author_name
+from urlshortener.web.dashboard.scheduled_changes import new_schedule, with_schedule
 
 TICKETS, VIDEO, PHOTOS = (f"https://example.com/{name}" for name in ("tickets", "video", "photos"))
 MARCH, APRIL = datetime(2027, 3, 1, tzinfo=UTC), datetime(2027, 4, 1, tzinfo=UTC)
@@ -51,11 +53,15 @@ async def latest_change(browser: httpx.AsyncClient) -> str:
             {"expires_at": APRIL},
             "changed the time of the scheduled change from Mar 1, 2027, 00:00 to Apr 1, 2027, 00:00",
         ),
-        (SCHEDULED, {"expires_at": None, "expired_url": None}, f"removed the scheduled change of the link {DETAILS}"),
+        (
+            SCHEDULED,
+            {"expires_at": None, "expired_url": None},
+            f"cancelled the scheduled change for the link {DETAILS}",
+        ),
         (
             SCHEDULED,
             {"expired_url": None},
-            f"removed the scheduled change of the link {DETAILS} set the expiry date to Feb 28, 2027",
+            f"cancelled the scheduled change for the link {DETAILS} set the expiry date to Feb 28, 2027",
         ),
         ({}, {"expires_at": MARCH}, "set the expiry date to Feb 28, 2027"),
         ({}, {"expired_url": VIDEO}, f"set the target after expiry to {VIDEO}"),
@@ -99,7 +105,7 @@ async def test_a_change_that_has_taken_effect_is_shown_and_can_be_made_the_targe
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
     await update(links, {"expires_at": datetime(2026, 11, 24, tzinfo=UTC), "expired_url": VIDEO})
-    assert "Make it the target URL" not in text_of(await browser.get(SETTINGS))
+    assert "Keep the current target permanently" not in text_of(await browser.get(SETTINGS))
     clock.advance(days=2)
     row = text_of(await browser.get("/ui"))
     assert "target changed on Nov 24, 2026" in row and f"Now leads to {VIDEO}" in row
@@ -107,7 +113,7 @@ async def test_a_change_that_has_taken_effect_is_shown_and_can_be_made_the_targe
     assert f"Visitors still get the target after expiry: {VIDEO}" in text_of(preview)
 
     settings = await browser.get(SETTINGS)
-    assert "Make it the target URL" in text_of(settings)
+    assert "Keep the current target permanently" in text_of(settings)
     fields = {"shown_state": hidden_fields(settings)["shown_state"], "remove": "yes"}
     saved = await browser.post("/ui/schedule/fair", data=fields, follow_redirects=True)
     assert "Saved." in text_of(saved)
@@ -140,3 +146,20 @@ async def test_activity_combines_scheduled_changes_only_if_one_row_can_describe_
         assert "Undo only these changes" not in text  # that undo handles only one field
     else:
         assert text.count("scheduled a change of target for") == 4
+
+
+@pytest.mark.parametrize(
+    ("ends", "urls"),
+    [
+        ((APRIL, MARCH), (VIDEO, VIDEO)),  # takes effect at once
+        ((MARCH, APRIL), (VIDEO, PHOTOS)),  # the link leads to its first target again
+        ((APRIL, None), (VIDEO, PHOTOS)),
+    ],
+)
+def test_a_change_with_other_effects_is_described_by_its_stored_fields(
+    ends: tuple[datetime, datetime | None], urls: tuple[str, str]
+) -> None:
+    old_end, new_end = (end and end.isoformat() for end in ends)
+    edit = LinkChange(2, MARCH, "ana", {"expires_at": (old_end, new_end), "expired_url": urls})
+    assert with_schedule(edit, None, None) == edit.fields
+    assert new_schedule(edit) is None

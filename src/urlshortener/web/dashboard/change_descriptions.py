@@ -149,7 +149,7 @@ def _describe_schedule(schedule: Schedule, link: str, zone: tzinfo, *, is_added:
     link = link or _THE_LINK
     if is_added:
         return Message("scheduled a change of target for %(link)s %(details)s", link=link, details=details)
-    return Message("removed the scheduled change of %(link)s %(details)s", link=link, details=details)
+    return Message("cancelled the scheduled change for %(link)s %(details)s", link=link, details=details)
 
 
 def _describe_field(label: str, old: str, new: str) -> Message:

@@ -10,7 +10,6 @@ from typing import Any, NamedTuple
 from urlshortener.links.history import LinkChange, LinkHistory
 from urlshortener.links.link import Link
 from urlshortener.links.url_parameters import raw_utm_parameters, replace_parameters
-from urlshortener.messages import Message
 
 _STORED_FIELDS = "expires_at", "expired_url"
 _MAX_SHARED_URL_LENGTH = 200
@@ -23,6 +22,14 @@ class Schedule(NamedTuple):
 
     at: datetime
     url: str
+
+
+class SharedSchedule(NamedTuple):
+    """The schedule of several links."""
+
+    at: datetime
+    url: str
+    has_different_utm: bool  # if so, `url` has no UTM parameters
 
 
 def with_schedule(change: LinkChange, link: Link | None, history: LinkHistory | None) -> _Fields:
@@ -39,15 +46,13 @@ def with_schedule(change: LinkChange, link: Link | None, history: LinkHistory | 
     if old and new:
         edited = {"scheduled_at": ends, "scheduled_url": urls}
         return others | {name: (before, after) for name, (before, after) in edited.items() if before != after}
-    if old:  # if the date remains, the link now expires
-        remaining = {"expires_at": ends[1], "expired_url": urls[1] if urls[1] != old.url else None}
-        return others | {"schedule": (old, None)} | {name: (None, value) for name, value in remaining.items() if value}
-    if ends[0] and urls[0]:  # an earlier change has taken effect
-        has_become_target = change.fields.get("target", (None, None))[1] == urls[0]
-        return others | {"schedule": (None, new)} if new and has_become_target else change.fields
-    if new:
-        replaced = {name: (before, None) for name in _STORED_FIELDS if (before := change.fields.get(name, [None])[0])}
+    if old and urls[1] is None:  # if the date remains, the link now expires
+        return others | {"schedule": (old, None)} | ({"expires_at": (None, ends[1])} if ends[1] else {})
+    if new and urls[0] is None:  # it may replace an expiry date
+        replaced = {"expires_at": (ends[0], None)} if ends[0] not in (None, ends[1]) else {}
         return others | replaced | {"schedule": (None, new)}
+    if new and ends[0] and change.fields.get("target", (None, None))[1] == urls[0]:  # it follows an earlier one
+        return others | {"schedule": (None, new)}
     return change.fields
 
 
@@ -66,24 +71,25 @@ def _pending(end: str | None, url: str | None, now: datetime) -> Schedule | None
 
 
 def new_schedule(change: LinkChange) -> Schedule | None:
-    """Return the schedule if a change has set both its time and its URL, and nothing else."""
+    """Return the schedule if a change has set its time and its URL, and has no immediate effect on visitors."""
     if change.fields.keys() != {*_STORED_FIELDS}:
         return None
-    return _pending(change.fields["expires_at"][1], change.fields["expired_url"][1], change.changed_at)
+    (old_end, end), (_, url) = (change.fields[name] for name in _STORED_FIELDS)
+    had_expired = old_end and datetime.fromisoformat(old_end) <= change.changed_at
+    return None if had_expired else _pending(end, url, change.changed_at)
 
 
-def shared_schedule(changes: Sequence[LinkChange]) -> Schedule | None:
-    """Return the schedule that all these changes have set. If their URLs differ in UTM parameters, `url` says so.
+def shared_schedule(changes: Sequence[LinkChange]) -> SharedSchedule | None:
+    """Return the schedule that all these changes have set.
 
-    Return None if they differ in anything else, or if the URL is too long to show.
+    Return None if they differ in more than UTM parameters, or if the URL is too long to show.
     """
     schedules = {new_schedule(change) for change in changes}
-    shared, *others = schedules if len(schedules) == 1 else {each and _without_utm(each) for each in schedules}
+    varies = len(schedules) > 1
+    shared, *others = {each and _without_utm(each) for each in schedules} if varies else schedules
     if others or shared is None or len(shared.url) > _MAX_SHARED_URL_LENGTH:
         return None
-    if len(schedules) == 1:
-        return shared
-    return Schedule(shared.at, Message("%(url)s (with different UTM parameters)", url=shared.url))
+    return SharedSchedule(shared.at, shared.url, varies)
 
 
 def _without_utm(schedule: Schedule) -> Schedule:

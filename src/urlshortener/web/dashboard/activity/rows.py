@@ -12,7 +12,7 @@ from urlshortener.links.range_undo import ChangeRange
 from urlshortener.messages import Message
 from urlshortener.web.dashboard.activity.target_summary import TARGET_CHANGED, TargetSummary, summarise_targets
 from urlshortener.web.dashboard.change_descriptions import count_that_fit
-from urlshortener.web.dashboard.scheduled_changes import Schedule, new_schedule, shared_schedule
+from urlshortener.web.dashboard.scheduled_changes import SharedSchedule, new_schedule, shared_schedule
 
 _ROWS_ON_A_PAGE = 20
 _WEIGHT_OF_COMBINED_ROW = 2
@@ -60,7 +60,7 @@ class LinkRow:
     entries: Sequence[ActivityEntry]  # newest first
     action: str = ""  # what was done, with the placeholder `link` for the number of links; empty for a single entry
     targets: TargetSummary | None = None  # if the row combines changes of targets
-    schedule: Schedule | None = None  # if the row combines scheduled changes
+    schedule: SharedSchedule | None = None  # if the row combines scheduled changes
     may_continue: bool = False  # whether the next page may have more such entries
 
     @property

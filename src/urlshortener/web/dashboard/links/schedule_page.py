@@ -34,7 +34,7 @@ class SchedulePage:
         return await self._render(request, link, _form_of(link, reader_zone(request), self._now()))
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Schedule the change, or remove it if the form has the field `remove`. The link keeps its current target."""
+        """Schedule the change, or remove it if the form has the field `remove`. Visitors keep getting the same URL."""
         form, link = await read_form(request), await self._links.get(principal, request.path_params["code"])
         try:
             change, own_hosts = _read_change(form, link, self._now()), self._public_url.own_hosts(request.scope)
