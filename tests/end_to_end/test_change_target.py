@@ -63,7 +63,7 @@ def test_the_checkbox_for_the_campaign_appears_with_a_target_after_expiry(chromi
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
-        page.get_by_text("Start, expiry or later target").click()
+        page.get_by_text("Start and expiry").click()
         checkbox = page.get_by_label("Also use the UTM parameters after expiry")
         expect(checkbox).to_be_hidden()
         page.get_by_label("Target after expiry").fill("example.com/video")
@@ -115,7 +115,7 @@ def test_the_settings_show_when_the_target_after_expiry_begins(chromium: Browser
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui/links/{code}?tab=settings")
-        page.get_by_text("Start, expiry or later target").click()
+        page.get_by_text("Start and expiry").click()
         later_target = page.get_by_label("Target after expiry")
         later_target.fill("example.com/video")
         page.get_by_label("Valid until").fill("2099-02-28")

@@ -176,7 +176,7 @@ def test_a_tag_that_looks_like_a_relative_path_has_a_page(chromium: Browser, sys
     with new_page(chromium) as page:
         sign_in(page, system)
         page.goto(f"{pages_of(system)}/ui?tag={tag}")
-        page.get_by_role("link", name="Clicks on links with this tag").click()
+        page.get_by_role("link", name="Show clicks").click()
         expect(page.get_by_role("heading", level=1)).to_have_text(f"Tag “{tag}”")
 
 
@@ -312,7 +312,7 @@ def test_a_person_follows_a_campaign_without_javascript(chromium: Browser, syste
     with new_page(chromium, java_script_enabled=False) as page:
         sign_in(page, system)
         page.get_by_role("link", name="town fair").first.click()
-        page.get_by_role("link", name="Clicks on links with this tag").click()
+        page.get_by_role("link", name="Show clicks").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Tag “town fair”")
         open_clicks(page, system, "/ui/tags/town%20fair?period=today", 1)
         page.get_by_role("table", name="Most clicked links").get_by_role("link", name=f"/{code}").click()

@@ -106,7 +106,7 @@ def test_an_admin_undoes_what_a_stolen_key_has_done(chromium: Browser, system: S
         expect(page.get_by_role("heading", name="Activity of key Stolen")).to_be_visible()
         page.get_by_text("Undo", exact=True).first.click()
         check_accessibility(page)
-        page.get_by_role("link", name="Undo these and all their later").click()
+        page.get_by_role("link", name="Undo these and the author’s later").click()
         for since, text in (
             ("2999-01-01T00:00", "There is nothing to undo"),
             ("2020-01-01T00:00", "This will be undone"),

@@ -30,9 +30,9 @@ Check = Callable[[Settings], Awaitable[list[Finding]]]
 _CHECKS: Mapping[str, Check] = {
     Message("settings"): checks.check_names,
     Message("disk"): machine_checks.check_disk,
-    Message("clock"): machine_checks.check_clock,
-    BACKUP: machine_checks.check_backup,
     PUBLIC_URL: public_url_check.check_public_url,
+    BACKUP: machine_checks.check_backup,
+    Message("clock"): machine_checks.check_clock,
     Message("links"): checks.check_links,
     Message("events"): checks.check_events,
     Message("spool"): checks.check_spool,

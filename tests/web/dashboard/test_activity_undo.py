@@ -340,7 +340,7 @@ async def test_the_form_for_undoing_a_whole_change_opens_the_sections_that_it_cl
 ) -> None:
     url = await undo_page(browser, links, None, expires_at=clock.at + timedelta(days=1), forward_path=True)
     opened = re.findall(r"<details open>\s*<summary>(.*?)<", (await browser.get(url)).text)
-    assert opened == ["Start, expiry or later target", "Pass on parameters and subpages"]
+    assert opened == ["Start and expiry", "Pass on parameters and subpages"]
 
 
 async def test_a_target_that_the_same_name_has_set_is_offered_with_a_warning(

@@ -40,7 +40,7 @@ async def test_everything_since_a_chosen_action_is_undone(
     await links.service.delete(INTRUDER, "dog")
     await links.service.create(INTRUDER, NewLink(EVIL, "bird"), NO_HOSTS)
 
-    urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
+    urls = re.findall(r'href="([^"]*)">Undo this and', (await browser.get("/ui/activity?name=ci")).text)
     page = await browser.get(html.unescape(urls[3]))
     assert f"cat key ci changed the target Now: {EVIL} Will be: {GOOD}new" in text_of(page)
     assert f"dog key ci changed the target Now: {EVIL} Will be: {GOOD}" in text_of(page)

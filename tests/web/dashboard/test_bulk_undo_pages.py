@@ -176,7 +176,7 @@ async def test_the_creation_of_a_deleted_link_can_be_chosen_as_the_start(
     await links.service.create(INTRUDER, NewLink(EVIL, "prize"), NO_HOSTS)
     clock.advance(seconds=5)
     await links.service.delete(INTRUDER, "prize")
-    urls = re.findall(r'href="([^"]*)">Undo this and all', (await browser.get("/ui/activity?name=ci")).text)
+    urls = re.findall(r'href="([^"]*)">Undo this and', (await browser.get("/ui/activity?name=ci")).text)
     since_deletion, since_creation = [text_of(await browser.get(html.unescape(url))) for url in urls]
     assert re.search(f"Deleted links that will be restored .* prize Target: {EVIL}", since_deletion)
     assert "kept" in since_deletion

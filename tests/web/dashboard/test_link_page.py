@@ -161,7 +161,7 @@ async def test_the_previous_period_is_drawn_only_if_its_first_half_has_clicks(
     assert ('class="previous"' in page.text) == is_drawn
     assert "Previous period: Nov 10 – 16, 2026, until 10:15" in text_of(page)
     assert ("It had no clicks before Nov 14, so there is no trend." in text_of(page)) != is_drawn
-    assert figures(page)["Previous period"] == ("30" if is_drawn else "30 (first on Nov 14)")
+    assert figures(page)["Previous period"] == ("30" if is_drawn else "30 (first click on Nov 14)")
 
 
 async def test_a_previous_period_that_is_not_drawn_does_not_affect_the_scale(

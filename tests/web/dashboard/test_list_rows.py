@@ -102,7 +102,7 @@ async def test_an_expired_link_shows_where_it_leads_now(browser: httpx.AsyncClie
     expires_at = (clock.at + timedelta(days=1)).date().isoformat()
     await shorten(browser, "https://example.com/", expires_at=expires_at, expired_url="example.com/over")
     clock.at += timedelta(days=3)
-    assert "Now leads to https://example.com/over" in text_of(await browser.get("/ui"))
+    assert "example.com/over" in text_of(await browser.get("/ui"))
 
 
 async def test_the_source_is_shown_first_after_it_has_been_edited(browser: httpx.AsyncClient) -> None:

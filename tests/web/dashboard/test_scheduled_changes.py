@@ -7,19 +7,21 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.pages import change, hidden_fields, shorten, text_of
+from tests.web.dashboard.pages import change, follow, save, settings_form, shorten, text_of
 from urlshortener.links.history import LinkChange
 from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.principal import ADMIN
 from urlshortener.web.dashboard.labels import author_name
+from urlshortener.web.dashboard.links import target_form
+from urlshortener.web.dashboard.render import undo_url
 from urlshortener.web.dashboard.scheduled_changes import new_schedule, with_schedule
 
 TICKETS, VIDEO, PHOTOS = (f"https://example.com/{name}" for name in ("tickets", "video", "photos"))
 MARCH, APRIL = datetime(2027, 3, 1, tzinfo=UTC), datetime(2027, 4, 1, tzinfo=UTC)
 SCHEDULED = {"expires_at": MARCH, "expired_url": VIDEO}
 DETAILS = f"Target from Mar 1, 2027, 00:00: {VIDEO}"
-HISTORY, SETTINGS = "/ui/links/fair?tab=history", "/ui/links/fair?tab=settings"
+HISTORY = "/ui/links/fair?tab=history"
 
 
 @pytest.fixture(autouse=True)
@@ -101,25 +103,93 @@ async def test_extending_a_link_after_its_expiry_is_not_described_as_a_scheduled
     assert await latest_change(browser) == "changed the expiry date from Nov 23, 2026 to Feb 28, 2027"
 
 
-async def test_a_change_that_has_taken_effect_is_shown_and_can_be_made_the_target(
-    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, links: Links, clock: Clock
-) -> None:
+@pytest.fixture
+async def switched(links: Links, clock: Clock) -> None:
+    """The link has led to VIDEO since yesterday."""
     await update(links, {"expires_at": datetime(2026, 11, 24, tzinfo=UTC), "expired_url": VIDEO})
-    assert "Keep the current target permanently" not in text_of(await browser.get(SETTINGS))
     clock.advance(days=2)
-    row = text_of(await browser.get("/ui"))
-    assert "target changed on Nov 24, 2026" in row and f"Now leads to {VIDEO}" in row
+
+
+@pytest.mark.usefixtures("switched")
+async def test_the_list_shows_the_target_that_has_taken_effect(browser: httpx.AsyncClient) -> None:
+    text = text_of(await browser.get("/ui"))
+    assert "target changed on Nov 24, 2026" in text and "example.com/video" in text and "tickets" not in text
+    results = text_of(await browser.get("/ui?q=tick"))
+    assert "example.com/tickets" in results and f"Now leads to {VIDEO}" in results
     preview = await change(browser, action="set_target", code="fair", new_target=PHOTOS)
     assert f"Visitors still get the target after expiry: {VIDEO}" in text_of(preview)
 
-    settings = await browser.get(SETTINGS)
-    assert "Keep the current target permanently" in text_of(settings)
-    fields = {"shown_state": hidden_fields(settings)["shown_state"], "remove": "yes"}
-    saved = await browser.post("/ui/schedule/fair", data=fields, follow_redirects=True)
-    assert "Saved." in text_of(saved)
+
+@pytest.mark.usefixtures("switched")
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({"url": PHOTOS}, PHOTOS),
+        ({"url": PHOTOS, "ends_expiry": ""}, VIDEO),
+        ({"title": "Fair"}, VIDEO),
+        ({"utm_source": "poster"}, VIDEO),
+        ({"url": PHOTOS, "expired_url": f"{VIDEO}/2"}, f"{VIDEO}/2"),
+    ],
+)
+async def test_a_new_target_in_the_settings_replaces_one_that_has_taken_effect(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, changes: dict[str, str], expected: str
+) -> None:
+    assert (await save(browser, "fair", **changes)).status_code == 303
+    assert (await shortener.get("/fair")).headers["Location"].partition("?")[0] == expected
+
+
+@pytest.mark.usefixtures("switched")
+async def test_outdated_settings_do_not_remove_a_newer_scheduled_change(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    form = await settings_form(browser, "fair")
+    await update(links, SCHEDULED)
+    await browser.post("/ui/links/fair", data=form | {"url": PHOTOS})
     link = await links.service.get(ADMIN, "fair")
-    assert (link.target, link.expires_at, link.expired_url) == (VIDEO, None, None)
-    assert (await shortener.get("/fair")).headers["Location"] == VIDEO
+    assert (link.target, link.expires_at, link.expired_url) == (PHOTOS, MARCH, VIDEO)
+
+
+@pytest.mark.parametrize("path", [HISTORY, "/ui/activity"])
+@pytest.mark.parametrize(("days", "is_undone"), [(0, True), (2, False)])
+async def test_a_change_counts_as_undone_only_if_it_was_removed_before_its_time(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, path: str, days: int, is_undone: bool
+) -> None:
+    await update(links, {"expires_at": datetime(2026, 11, 24, tzinfo=UTC), "expired_url": VIDEO})
+    clock.advance(days=days)
+    await update(links, {"target": PHOTOS, "expires_at": None, "expired_url": None})
+    assert ('class="state undone"' in (await browser.get(path)).text) == is_undone
+
+
+async def test_the_preview_of_an_undo_names_the_scheduled_change(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    clock.advance(minutes=5)
+    await update(links, SCHEDULED)
+    page = await browser.get(undo_url(ADMIN.name, clock.at.isoformat(), ""))
+    assert DETAILS in text_of(page) and "Feb 28" not in text_of(page)
+
+
+async def test_blocking_a_domain_names_the_links_that_only_lead_there_later(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    later = {"expires_at": MARCH, "expired_url": "https://www.evil.example/"}
+    await shorten(browser, "https://evil.example/", code="already")
+    await update(links, later)
+    await update(links, later, code="already")
+    page = await browser.get("/ui/blocked-domains?domain=evil.example")
+    assert follow(page, "/fair") == "/ui/schedule/fair" and "/already" not in text_of(page)
+
+
+@pytest.mark.parametrize("has_expired", [False, True])
+async def test_the_form_for_many_links_warns_only_if_one_of_them_has_expired(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch, has_expired: bool
+) -> None:
+    monkeypatch.setattr(target_form, "_INSPECTED_LINKS", 1)
+    await update(links, {"expires_at": datetime(2026, 11, 24, tzinfo=UTC) if has_expired else MARCH})
+    clock.advance(days=2)
+    await shorten(browser, TICKETS, code="newer")
+    page = await change(browser, "/ui/change?q=tickets", action="schedule", all="yes")
+    assert ("will redirect again" in text_of(page)) == has_expired
 
 
 @pytest.mark.parametrize(

@@ -171,6 +171,7 @@ class BlockedDomainsPage:
             blocking_domain=blocking_domain,
             links=await self._links_to(principal, domain),
             parent=await self._links_to(principal, parent) if parent and not was_unblocked else None,
+            scheduled_codes=await self._find_scheduled(principal, domain) if domain and not was_unblocked else (),
             is_in_file=blocking_domain in self._store.current.in_file,
             blocked_subdomains=sorted(
                 each for each in self._store.current.in_database or () if each.endswith(f".{domain}")
@@ -201,6 +202,14 @@ class BlockedDomainsPage:
         codes = [] if page.next else [link.code for link in page.links if not self._links.blocked_domains_of(link)]
         histories = await self._links.histories(principal, codes, SEARCHED_CHANGES)
         return sorted(code for code, history in histories.items() if _was_disabled_between(history, *period))
+
+    async def _find_scheduled(self, principal: Principal, domain: str) -> Sequence[str]:
+        """Return the codes of the newest active links that lead to a domain only after a scheduled change."""
+        with suppress(Unavailable):
+            page = await self._links.list(principal, _MAX_CHECKED_LINKS, None, LinkFilter(domain=domain, state=ACTIVE))
+            scheduled = (link for link in page.links if link.has_scheduled_target(self._now()))
+            return [link.code for link in scheduled if not f".{domain_of(link.target)}".endswith(f".{domain}")]
+        return []
 
     async def _find_with_redirects(self, principal: Principal, listed: Sequence[BlockedDomain]) -> Sequence[str]:
         """Return the most recently blocked domains that links may still redirect to. A parent covers its subdomains."""

@@ -247,7 +247,18 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
         values["target"] = _read_target(form, link.target)
     if (expired_url := _read_expired_url(form, link, values.get("target", link.target))) != link.expired_url:
         values["expired_url"] = expired_url
+    if _ends_expiry(form, link) and "expires_at" not in values:
+        values |= {"expires_at": None, "expired_url": None}
     return Change(**values)
+
+
+def _ends_expiry(form: Mapping[str, str], link: Link) -> bool:
+    """Whether a new target should replace a target after expiry that is in use.
+
+    The checkbox has the expiry date that the form was shown with, so it cannot remove a newer one.
+    """
+    is_current = link.expires_at is not None and form.get("ends_expiry") == link.expires_at.isoformat()
+    return is_current and _is_edited(form, "url") and not _is_edited(form, "expired_url")
 
 
 def _read_expired_url(form: Mapping[str, str], link: Link, new_target: str) -> str | None:

@@ -184,6 +184,7 @@ async def ask_to_confirm(
     consequence: str,
     button_label: str,
     *,
+    warning: str = "",
     cancel_url: str = "",
     credentials: Credentials | None = None,
     preserved_id: str = "",
@@ -201,6 +202,7 @@ async def ask_to_confirm(
         cancel_url=cancel_url or path,
         fields=fields,
         question=question,
+        warning=warning,
         consequence=consequence,
         button_label=button_label,
     )

@@ -40,9 +40,20 @@ def with_schedule(change: LinkChange, link: Link | None, history: LinkHistory | 
     """
     if change.fields.keys().isdisjoint(_STORED_FIELDS):
         return change.fields
-    ends, urls = (change.fields.get(name) or _unchanged(name, change, link, history) for name in _STORED_FIELDS)
-    old, new = (_pending(end, url, change.changed_at) for end, url in zip(ends, urls, strict=True))
-    others = {name: values for name, values in change.fields.items() if name not in _STORED_FIELDS}
+    stored = {name: _value_after(change, name, link, history) for name in _STORED_FIELDS}
+    return _with_schedule(change.fields, stored, change.changed_at)
+
+
+def with_current_schedule(fields: _Fields, link: Link, now: datetime) -> _Fields:
+    """Like `with_schedule`, for the changes that an undo would reverse now."""
+    return _with_schedule(fields, {name: _as_text(getattr(link, name)) for name in _STORED_FIELDS}, now)
+
+
+def _with_schedule(fields: _Fields, stored: Mapping[str, str | None], now: datetime) -> _Fields:
+    """`stored` has the values of the fields that were not changed."""
+    ends, urls = (fields.get(name, (stored[name], stored[name])) for name in _STORED_FIELDS)
+    old, new = (_pending(end, url, now) for end, url in zip(ends, urls, strict=True))
+    others = {name: values for name, values in fields.items() if name not in _STORED_FIELDS}
     if old and new:
         edited = {"scheduled_at": ends, "scheduled_url": urls}
         return others | {name: (before, after) for name, (before, after) in edited.items() if before != after}
@@ -51,19 +62,26 @@ def with_schedule(change: LinkChange, link: Link | None, history: LinkHistory | 
     if new and urls[0] is None:  # it may replace an expiry date
         replaced = {"expires_at": (ends[0], None)} if ends[0] not in (None, ends[1]) else {}
         return others | replaced | {"schedule": (None, new)}
-    if new and ends[0] and change.fields.get("target", (None, None))[1] == urls[0]:  # it follows an earlier one
+    if new and ends[0] and fields.get("target", (None, None))[1] == urls[0]:  # it follows an earlier one
         return others | {"schedule": (None, new)}
-    return change.fields
+    return fields
 
 
-def _unchanged(name: str, change: LinkChange, link: Link | None, history: LinkHistory | None) -> tuple[Any, Any]:
-    """Return the value of a field at the time of a change, twice. It is None if the history does not go back so far."""
+def _value_after(change: LinkChange, name: str, link: Link | None, history: LinkHistory | None) -> str | None:
+    """Return the value of a field after a change, or None if the history does not go back so far."""
     if link is None or history is None or history.find(change.version) is None:
-        return None, None
-    later = (each for each in reversed(history.changes) if each.version > change.version and name in each.fields)
-    value = next((each.fields[name][0] for each in later), getattr(link, name))
-    text = value.isoformat() if isinstance(value, datetime) else value
-    return text, text
+        return None
+    later = _next_change(change, name, history)
+    return _as_text(later.fields[name][0] if later else getattr(link, name))
+
+
+def _next_change(change: LinkChange, name: str, history: LinkHistory) -> LinkChange | None:
+    later = (each for each in reversed(history.changes) if each.version > change.version)
+    return next((each for each in later if name in each.fields), None)
+
+
+def _as_text(value: datetime | str | None) -> str | None:
+    return value.isoformat() if isinstance(value, datetime) else value
 
 
 def _pending(end: str | None, url: str | None, now: datetime) -> Schedule | None:
@@ -77,6 +95,12 @@ def new_schedule(change: LinkChange) -> Schedule | None:
     (old_end, end), (_, url) = (change.fields[name] for name in _STORED_FIELDS)
     had_expired = old_end and datetime.fromisoformat(old_end) <= change.changed_at
     return None if had_expired else _pending(end, url, change.changed_at)
+
+
+def was_removed_after_use(change: LinkChange, history: LinkHistory | None) -> bool:
+    """Whether a scheduled change took effect before it was removed or replaced. Such a change was not undone."""
+    schedule, later = new_schedule(change), history and _next_change(change, "expires_at", history)
+    return bool(schedule and later and schedule.at <= later.changed_at)
 
 
 def shared_schedule(changes: Sequence[LinkChange]) -> SharedSchedule | None:

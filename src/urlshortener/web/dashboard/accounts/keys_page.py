@@ -95,7 +95,7 @@ class KeyPages:
             name = f"{key.name} …{key.ends_with}" if key.ends_with else key.name
             question = Message("Revoke the key “%(name)s”?", name=name)
             replacement = _replacements(keys, await self._keys.list_revoked(principal), self._now()).get(key.id)
-            consequence = _consequence_of_revoking(key, replacement, zone)
+            consequence = _consequence_of_revoking(key, zone)
             fields = {"revoke": key_id, **return_fields(form)}
             credentials = await self._credentials.find(principal, key.principal_name)
             return await ask_to_confirm(
@@ -104,6 +104,7 @@ class KeyPages:
                 question,
                 consequence,
                 Message("Revoke"),
+                warning=_warning_if_unused(replacement),
                 cancel_url=back_url or f"{KEYS}?cancelled",
                 credentials=credentials,
                 preserved_id="new-key",
@@ -172,7 +173,7 @@ def _replacements(keys: Sequence[ApiKey], revoked_keys: Sequence[ApiKey], now: d
     return {old.id: key for key in reversed(keys) if key.is_valid(now) for old in predecessors(key)}
 
 
-def _consequence_of_revoking(key: ApiKey, replacement: ApiKey | None, zone: tzinfo) -> str:
+def _consequence_of_revoking(key: ApiKey, zone: tzinfo) -> str:
     """Return a translated warning. It includes the last use, which shows whether a program still needs the key."""
     warning = Message(
         "Programs that use this key will stop working, and it cannot be enabled again. "
@@ -181,12 +182,14 @@ def _consequence_of_revoking(key: ApiKey, replacement: ApiKey | None, zone: tzin
     sentences = [translate(warning)]
     if key.last_used_at:
         sentences.append(translate(Message("Last used: %(time)s."), time=local_time(key.last_used_at, zone)))
-    if replacement and not replacement.last_used_at:
-        unused = Message(
-            "The new key “%(name)s” does not seem to be in use yet. A request can take a minute to show up."
-        )
-        sentences.append(translate(unused, name=replacement.name))
     return " ".join(sentences)
+
+
+def _warning_if_unused(replacement: ApiKey | None) -> str:
+    if replacement is None or replacement.last_used_at:
+        return ""
+    unused = Message("The new key “%(name)s” does not seem to be in use yet. A request can take a minute to show up.")
+    return translate(unused, name=replacement.name)
 
 
 def _replacement_form(key: ApiKey, used_names: Collection[str], today: date) -> dict[str, str]:

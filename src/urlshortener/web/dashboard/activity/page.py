@@ -33,6 +33,7 @@ from urlshortener.web.dashboard.links.change_messages import message_of, with_re
 from urlshortener.web.dashboard.links.list_view import ListView, code_or_text
 from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
 from urlshortener.web.dashboard.same_origin import is_same_origin
+from urlshortener.web.dashboard.scheduled_changes import was_removed_after_use
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.zip_stream import Table
 
@@ -234,13 +235,16 @@ def _is_undone(entry: ActivityEntry, links: Mapping[str, Link], histories: Mappi
         return False
     if "deleted_at" in fields:
         return link.is_deleted != (fields["deleted_at"][1] is not None)
-    return not link.is_deleted and is_undone(entry.change, link, histories.get(link.code))
+    history = histories.get(link.code)
+    if link.is_deleted or was_removed_after_use(entry.change, history):
+        return False
+    return is_undone(entry.change, link, history)
 
 
 def _needs_history(entry: ActivityEntry, links: Mapping[str, Link]) -> bool:
-    """Return whether a combined row needs the history to follow renamed tags or to find the original target."""
+    """Return whether a combined row needs the history for renamed tags, a scheduled change or the original target."""
     if entry.change.fields:
-        return "tags" in entry.change.fields
+        return not entry.change.fields.keys().isdisjoint({"tags", "expired_url"})
     return entry.code in links and links[entry.code].version > 1
 
 

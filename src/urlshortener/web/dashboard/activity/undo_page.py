@@ -33,6 +33,7 @@ from urlshortener.web.dashboard.render import (
     show_progress,
     undo_url,
 )
+from urlshortener.web.dashboard.scheduled_changes import with_current_schedule
 from urlshortener.web.public_url import PublicUrl
 from urlshortener.web.translation import translate
 
@@ -128,6 +129,7 @@ class UndoPage:
         self._links = links
         self._undo = BulkUndo(links, now)
         self._credentials = credentials
+        self._now = now
         self._public_url = public_url
 
     async def show(self, request: Request, principal: Principal) -> Response:
@@ -174,6 +176,7 @@ class UndoPage:
             has_activity=bool(step.cursors or last_kept),
             older_url=older and _url(scope, older),
             describe=describe,
+            with_current_schedule=partial(with_current_schedule, now=self._now()),
             stays_disabled=_stays_disabled,
             zone=zone,
         )

@@ -10,6 +10,7 @@ from urlshortener.links.history import LinkChange, LinkHistory
 from urlshortener.links.link import Change, Link
 from urlshortener.links.reversal import is_undone, plan_reversal, values_to_restore, was_changed_again
 from urlshortener.links.service import LinkService
+from urlshortener.web.dashboard.scheduled_changes import was_removed_after_use
 
 
 class UndoState(Enum):
@@ -28,7 +29,7 @@ def undo_state(change: LinkChange, link: Link, history: LinkHistory, now: dateti
     """Return the state of a change in `history`. An old URL may be harmful, so it always needs a review."""
     is_edit = "deleted_at" not in change.fields
     if is_edit and is_undone(change, link, history):
-        return UndoState.UNDONE
+        return UndoState.CHANGED_AGAIN if was_removed_after_use(change, history) else UndoState.UNDONE
     is_outdated = is_edit and was_changed_again(change, history)
     if is_edit and not is_outdated and not plan_reversal(change, link, None, now).manual_fields:
         return UndoState.DIRECT

@@ -43,7 +43,6 @@ from urlshortener.web.dashboard.links.forwarding_examples import forwarding_exam
 from urlshortener.web.dashboard.links.history import UndoState, plan_direct_undo, shown_undo_state
 from urlshortener.web.dashboard.links.list_view import ListView
 from urlshortener.web.dashboard.links.qr_codes import read_style
-from urlshortener.web.dashboard.links.schedule_page import schedule_state
 from urlshortener.web.dashboard.render import (
     is_partial,
     link_url,
@@ -222,7 +221,6 @@ class LinkPages:
             "is_undo": "undo" in request.query_params,
             "restored_fields": () if error else edited_settings(form),
             "has_past_end": has_past_end(form, self._now()),
-            "schedule_state": schedule_state(link, self._now()),
             "is_saved": "saved" in request.query_params,
             "has_space": "space" in request.query_params,
             "parameters": PARAMETERS,

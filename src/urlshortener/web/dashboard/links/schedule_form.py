@@ -4,13 +4,16 @@ The date is stored as their expiry date, and the URL as their target after expir
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 
 from starlette.responses import Response
 
 from urlshortener.errors import ExpiryInPast, InvalidBody, InvalidRequest
 from urlshortener.links.bulk_change import BulkChange
+from urlshortener.links.link import Link
 from urlshortener.links.reversal import DATE_FIELDS
+from urlshortener.links.selection import EXPIRED
 from urlshortener.links.service import LinkService
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
@@ -76,6 +79,7 @@ async def show_schedule_form(
         links=links[:LINKS_ON_A_PAGE],
         codes=codes,
         total=total,
+        revives_links=await _includes_expired(service, principal, view, links, total=total, now=now),
         has_other_pages=await has_other_pages(service, principal, view, codes),
         form=_shown_fields(form),
         errors=schedule_errors(error),
@@ -87,6 +91,15 @@ async def show_schedule_form(
     )
     response.headers["HX-Push-Url"] = "false" if SWITCH_AT in form else back_url  # reloading shows the list
     return response
+
+
+async def _includes_expired(
+    service: LinkService, principal: Principal, view: ListView, links: Sequence[Link], *, total: int, now: datetime
+) -> bool:
+    """Whether a selected link may have stopped redirecting because it has expired. `links` are the first of them."""
+    if any(link.has_expired(now) and not link.expired_url for link in links):
+        return True
+    return total > len(links) and await service.count(principal, replace(view.selection, state=EXPIRED), 1) > 0
 
 
 def _shown_fields(form: Mapping[str, str]) -> Mapping[str, str]:

@@ -34,7 +34,7 @@ class SchedulePage:
         return await self._render(request, link, _form_of(link, reader_zone(request), self._now()))
 
     async def submit(self, request: Request, principal: Principal) -> Response:
-        """Schedule the change, or remove it if the form has the field `remove`. Visitors keep getting the same URL."""
+        """Schedule the change, or remove it if the form has the field `remove`."""
         form, link = await read_form(request), await self._links.get(principal, request.path_params["code"])
         try:
             change, own_hosts = _read_change(form, link, self._now()), self._public_url.own_hosts(request.scope)
@@ -52,7 +52,7 @@ class SchedulePage:
         return await render(
             "schedule.html",
             link=link,
-            shown_state=schedule_state(link, now),
+            shown_state=_state_of(link, now),
             has_campaign=bool(raw_utm_parameters(link.target_at(now))),
             blocked_domains=self._links.blocked_domains_of(link),
             form={**dict.fromkeys(_form_of(link, zone, now), ""), **form},
@@ -62,7 +62,7 @@ class SchedulePage:
         )
 
 
-def schedule_state(link: Link, now: datetime) -> str:
+def _state_of(link: Link, now: datetime) -> str:
     """Return a text that changes whenever the link is edited, and when it expires."""
     return f"{link.version},{link.has_expired(now):d}"
 
@@ -78,10 +78,10 @@ def _form_of(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]:
 
 def _read_change(form: Mapping[str, str], link: Link, now: datetime) -> Change:
     """Raises InvalidBody."""
-    if form.get("shown_state") != schedule_state(link, now):
+    if form.get("shown_state") != _state_of(link, now):
         raise InvalidBody(Message("Nothing was saved, because the link has changed. Check this page and try again."))
     if "remove" in form:
-        return Change(target=link.target_at(now), expires_at=None, expired_url=None)
+        return Change(expires_at=None, expired_url=None)
     (url, at), target = read_url_and_time(form), link.target_at(now)
     # If an earlier change has taken effect, a new date alone would make the link lead to its first target again.
     return Change(target=target, expires_at=at, expired_url=with_campaign(url, target, form))

@@ -951,11 +951,11 @@ document.addEventListener("htmx:beforeSend", ({ detail }) => {
 function goToLink(step) {
   const links = listedLinks();
   if (document.activeElement.id === "search") lastRow = 0;
-  const nextPage = document.querySelector("#links .older .button"); // follows the last link
-  const position = document.activeElement === nextPage ? links.length : focusedRow();
+  const afterList = document.querySelector("#links :is(.older .button, .empty .actions > *)"); // follows the last link
+  const position = document.activeElement === afterList ? links.length : focusedRow();
   const row = links[position < 0 ? Math.min(lastRow, links.length - 1) : position + step];
   // A deleted link has no page.
-  const next = row?.querySelector(".name > a") ?? row?.querySelector("input") ?? (step > 0 && !row ? nextPage : null);
+  const next = row?.querySelector(".name > a") ?? row?.querySelector("input") ?? (step > 0 && !row ? afterList : null);
   next?.focus();
   return Boolean(next);
 }
