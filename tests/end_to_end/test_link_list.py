@@ -289,6 +289,7 @@ def test_the_list_is_accessible_in_every_state(chromium: Browser, system: System
         page.get_by_label("Shorten a link").fill("h")
         page.get_by_text("Campaign (UTM)").click()
         check_accessibility(page)
+        page.get_by_text("Expiry", exact=True).click()  # it hides "Delete" while it is open
         page.get_by_role("button", name="Delete", exact=True).click()
         expect(page.get_by_role("button", name="Undo")).to_be_visible()
         for query in ("state=deleted", "state=scheduled", "state=deleted&q=nothing"):
@@ -475,9 +476,19 @@ def test_a_double_click_does_not_reach_the_buttons_that_it_reveals(chromium: Bro
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         open_list(page, system, 2).first.get_by_role("checkbox").check()
         page.evaluate("window.clicked = []; addEventListener('click', ({ target }) => clicked.push(target.innerText))")
-        page.get_by_text("Actions", exact=True).dblclick()
+        page.get_by_text("Actions", exact=True).click()
         page.get_by_text("Expiry", exact=True).dblclick()
         assert page.evaluate("clicked") == ["Actions", "Expiry"]
+
+
+def test_on_a_phone_the_button_that_opens_the_actions_stays_in_its_place(chromium: Browser, system: System) -> None:
+    with new_page(chromium, **LOOKS["narrow and dark"]) as page:
+        open_list(page, system, 10).first.get_by_role("checkbox").check()
+        button = page.get_by_text("Actions", exact=True)
+        before = button.bounding_box()
+        button.click()
+        expect(page.get_by_role("button", name="Delete", exact=True)).to_be_visible()
+        assert button.bounding_box() == pytest.approx(before, abs=2)
 
 
 def test_a_search_highlights_its_words_and_can_be_removed(chromium: Browser, system: System) -> None:

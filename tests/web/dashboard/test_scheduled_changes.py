@@ -125,7 +125,8 @@ async def test_the_list_shows_the_target_that_has_taken_effect(browser: httpx.As
     ("changes", "expected"),
     [
         ({"url": PHOTOS}, PHOTOS),
-        ({"url": PHOTOS, "ends_expiry": ""}, VIDEO),
+        ({"url": PHOTOS, "expired_url": ""}, PHOTOS),
+        ({"url": PHOTOS, "replaces_expired_url": ""}, VIDEO),
         ({"title": "Fair"}, VIDEO),
         ({"utm_source": "poster"}, VIDEO),
         ({"url": PHOTOS, "expired_url": f"{VIDEO}/2"}, f"{VIDEO}/2"),
@@ -139,14 +140,24 @@ async def test_a_new_target_in_the_settings_replaces_one_that_has_taken_effect(
 
 
 @pytest.mark.usefixtures("switched")
-async def test_outdated_settings_do_not_remove_a_newer_scheduled_change(
-    browser: httpx.AsyncClient, links: Links
+@pytest.mark.parametrize("newer", [SCHEDULED, {"expired_url": f"{VIDEO}/2"}])
+async def test_outdated_settings_do_not_remove_a_newer_target_after_expiry(
+    browser: httpx.AsyncClient, links: Links, newer: dict[str, Any]
 ) -> None:
     form = await settings_form(browser, "fair")
-    await update(links, SCHEDULED)
+    await update(links, newer)
     await browser.post("/ui/links/fair", data=form | {"url": PHOTOS})
     link = await links.service.get(ADMIN, "fair")
-    assert (link.target, link.expires_at, link.expired_url) == (PHOTOS, MARCH, VIDEO)
+    assert (link.target, link.expired_url) == (PHOTOS, newer["expired_url"]) and link.expires_at
+
+
+@pytest.mark.usefixtures("switched")
+async def test_restoring_an_old_target_warns_that_another_one_is_in_use(
+    browser: httpx.AsyncClient, links: Links
+) -> None:
+    await update(links, {"target": PHOTOS})
+    assert f"visitors go to {VIDEO} instead" in text_of(await browser.get("/ui/links/fair?tab=settings&restore=3"))
+    assert not (await settings_form(browser, "fair", restore="3")).get("replaces_expired_url")
 
 
 @pytest.mark.parametrize("path", [HISTORY, "/ui/activity"])
@@ -154,7 +165,7 @@ async def test_outdated_settings_do_not_remove_a_newer_scheduled_change(
 async def test_a_change_counts_as_undone_only_if_it_was_removed_before_its_time(
     browser: httpx.AsyncClient, links: Links, clock: Clock, path: str, days: int, is_undone: bool
 ) -> None:
-    await update(links, {"expires_at": datetime(2026, 11, 24, tzinfo=UTC), "expired_url": VIDEO})
+    await update(links, {"expires_at": datetime(2026, 11, 24, tzinfo=UTC)}, {"expired_url": VIDEO})
     clock.advance(days=days)
     await update(links, {"target": PHOTOS, "expires_at": None, "expired_url": None})
     assert ('class="state undone"' in (await browser.get(path)).text) == is_undone
@@ -167,6 +178,16 @@ async def test_the_preview_of_an_undo_names_the_scheduled_change(
     await update(links, SCHEDULED)
     page = await browser.get(undo_url(ADMIN.name, clock.at.isoformat(), ""))
     assert DETAILS in text_of(page) and "Feb 28" not in text_of(page)
+
+
+async def test_the_preview_of_an_undo_does_not_invent_a_change_of_the_date(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await update(links, SCHEDULED)
+    clock.advance(minutes=5)
+    await update(links, {"expired_url": None})
+    page = await browser.get(undo_url(ADMIN.name, clock.at.isoformat(), ""))
+    assert "changed the target after expiry" in text_of(page) and "the expiry date" not in text_of(page)
 
 
 async def test_blocking_a_domain_names_the_links_that_only_lead_there_later(

@@ -247,18 +247,21 @@ def read_changes(form: Mapping[str, str], link: Link) -> Change:
         values["target"] = _read_target(form, link.target)
     if (expired_url := _read_expired_url(form, link, values.get("target", link.target))) != link.expired_url:
         values["expired_url"] = expired_url
-    if _ends_expiry(form, link) and "expires_at" not in values:
+    if _replaces_expired_url(form, link, values):
         values |= {"expires_at": None, "expired_url": None}
     return Change(**values)
 
 
-def _ends_expiry(form: Mapping[str, str], link: Link) -> bool:
+def _replaces_expired_url(form: Mapping[str, str], link: Link, values: Mapping[str, Any]) -> bool:
     """Whether a new target should replace a target after expiry that is in use.
 
-    The checkbox has the expiry date that the form was shown with, so it cannot remove a newer one.
+    The checkbox has the expiry date that the form was shown with. An outdated form must not remove newer values.
     """
-    is_current = link.expires_at is not None and form.get("ends_expiry") == link.expires_at.isoformat()
-    return is_current and _is_edited(form, "url") and not _is_edited(form, "expired_url")
+    if link.expires_at is None or form.get("replaces_expired_url") != link.expires_at.isoformat():
+        return False
+    is_current = form.get("shown_expired_url") == expired_url_fields(link.target, link.expired_url)["expired_url"]
+    has_new_expiry = "expires_at" in values or (_is_edited(form, "expired_url") and values.get("expired_url"))
+    return is_current and _is_edited(form, "url") and not has_new_expiry
 
 
 def _read_expired_url(form: Mapping[str, str], link: Link, new_target: str) -> str | None:

@@ -47,7 +47,7 @@ from urlshortener.web.dashboard.labels import (
     utm_values,
     value_name,
 )
-from urlshortener.web.dashboard.scheduled_changes import with_schedule
+from urlshortener.web.dashboard.scheduled_changes import was_removed_after_use, with_schedule
 from urlshortener.web.dashboard.utm_parameters import channels_of, is_campaign, parameters_of
 from urlshortener.web.translation import LANGUAGES, load_catalogue, load_formats, load_templates
 
@@ -332,6 +332,7 @@ _TEMPLATES.globals |= {
     "calendar_periods": calendar_periods,
     "format_start_of_day": format_start_of_day,
     "has_original_target": has_original_target,
+    "was_removed_after_use": was_removed_after_use,
     "with_schedule": with_schedule,
     "readable_url": readable_url,
     "is_campaign": is_campaign,

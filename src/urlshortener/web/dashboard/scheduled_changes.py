@@ -46,7 +46,8 @@ def with_schedule(change: LinkChange, link: Link | None, history: LinkHistory | 
 
 def with_current_schedule(fields: _Fields, link: Link, now: datetime) -> _Fields:
     """Like `with_schedule`, for the changes that an undo would reverse now."""
-    return _with_schedule(fields, {name: _as_text(getattr(link, name)) for name in _STORED_FIELDS}, now)
+    shown = _with_schedule(fields, {name: _as_text(getattr(link, name)) for name in _STORED_FIELDS}, now)
+    return fields if "expires_at" in shown else shown  # a preview must show the real values of that date
 
 
 def _with_schedule(fields: _Fields, stored: Mapping[str, str | None], now: datetime) -> _Fields:
@@ -71,13 +72,13 @@ def _value_after(change: LinkChange, name: str, link: Link | None, history: Link
     """Return the value of a field after a change, or None if the history does not go back so far."""
     if link is None or history is None or history.find(change.version) is None:
         return None
-    later = _next_change(change, name, history)
-    return _as_text(later.fields[name][0] if later else getattr(link, name))
+    later = _later_changes(change, name, history)
+    return _as_text(later[0].fields[name][0] if later else getattr(link, name))
 
 
-def _next_change(change: LinkChange, name: str, history: LinkHistory) -> LinkChange | None:
-    later = (each for each in reversed(history.changes) if each.version > change.version)
-    return next((each for each in later if name in each.fields), None)
+def _later_changes(change: LinkChange, name: str, history: LinkHistory) -> Sequence[LinkChange]:
+    """Return the later changes of a field, oldest first."""
+    return [each for each in reversed(history.changes) if each.version > change.version and name in each.fields]
 
 
 def _as_text(value: datetime | str | None) -> str | None:
@@ -98,9 +99,14 @@ def new_schedule(change: LinkChange) -> Schedule | None:
 
 
 def was_removed_after_use(change: LinkChange, history: LinkHistory | None) -> bool:
-    """Whether a scheduled change took effect before it was removed or replaced. Such a change was not undone."""
-    schedule, later = new_schedule(change), history and _next_change(change, "expires_at", history)
-    return bool(schedule and later and schedule.at <= later.changed_at)
+    """Whether the change concerns a target after expiry that took effect before it was removed. That is no undo."""
+    if history is None or change.fields.keys().isdisjoint(_STORED_FIELDS):
+        return False
+    for later in _later_changes(change, "expired_url", history):
+        if later.fields["expired_url"][1] is None:
+            end = later.fields.get("expires_at", (None, None))[0]
+            return end is not None and datetime.fromisoformat(end) <= later.changed_at
+    return False
 
 
 def shared_schedule(changes: Sequence[LinkChange]) -> SharedSchedule | None:

@@ -43,7 +43,7 @@ class SchedulePage:
             raise
         except InvalidRequest as error:
             return await self._render(request, link, form, error)
-        return redirect(f"{link_url(link.code)}?tab=settings&saved=1")
+        return redirect(f"{link_url(link.code)}?tab=settings&saved=schedule")
 
     async def _render(
         self, request: Request, link: Link, form: Mapping[str, str], error: InvalidRequest | None = None
