@@ -119,11 +119,11 @@ def test_the_settings_show_when_the_target_after_expiry_begins(chromium: Browser
         later_target = page.get_by_label("Target after expiry")
         later_target.fill("example.com/video")
         page.get_by_label("Valid until").fill("2099-02-28")
-        expect(later_target).to_have_accessible_description("Takes effect on March 1, 2099.")
+        expect(later_target).to_have_accessible_description("Used from March 1, 2099.")
         page.get_by_label("Expiry time").fill("18:30")
         page.get_by_role("button", name="Save").click()
         expect(page.get_by_text("Saved.")).to_be_visible()
-        expect(later_target).to_have_accessible_description(re.compile(r"Takes effect on February 28, 2099.* 18:30\."))
+        expect(later_target).to_have_accessible_description(re.compile(r"Used from February 28, 2099.* 18:30\."))
         page.get_by_label("Remove both dates").check()
         expect(later_target).to_have_accessible_description(re.compile("If this is empty"))
 
@@ -137,7 +137,7 @@ def test_the_list_shows_when_the_target_after_expiry_begins(chromium: Browser, s
         form = page.locator("#selected")
         form.get_by_label("Valid until").fill("2099-12-31")
         form.get_by_label("Target after expiry").fill("example.com/video")
-        expect(form.get_by_text("Takes effect on January 1, 2100.")).to_be_visible()
+        expect(form.get_by_text("Used from January 1, 2100.")).to_be_visible()
         check_accessibility(page)
 
 

@@ -151,7 +151,7 @@ async def test_the_list_can_show_and_change_only_the_imported_links(browser: htt
     result = await browser.get((await send(browser, TableForm(preview.text).fields)).headers["Location"])
     clock.advance(microseconds=1)
     await shorten(browser, "https://example.com/", code="later")
-    page = await browser.get(follow(result, "Show in the list"), follow_redirects=True)
+    page = await browser.get(follow(result, "Tag or edit in the list"), follow_redirects=True)
     assert sorted(await found(browser, **page.url.params)) == ["ant", "bee"]
     assert "Created: Nov 23, 2026, 10:00 ×" in text_of(page)
 

@@ -171,6 +171,12 @@ async def test_a_change_counts_as_undone_only_if_it_was_removed_before_its_time(
     assert ('class="state undone"' in (await browser.get(path)).text) == is_undone
 
 
+@pytest.mark.usefixtures("switched")
+async def test_the_history_compares_a_new_target_with_the_one_that_was_in_use(browser: httpx.AsyncClient) -> None:
+    await save(browser, "fair", url=PHOTOS)
+    assert await latest_change(browser) == f"changed the target Before: {VIDEO} After: {PHOTOS}"
+
+
 async def test_the_preview_of_an_undo_names_the_scheduled_change(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:

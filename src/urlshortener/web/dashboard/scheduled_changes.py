@@ -36,12 +36,25 @@ def with_schedule(change: LinkChange, link: Link | None, history: LinkHistory | 
     """Return the fields of a change for `describe`.
 
     A scheduled change that was added or removed becomes the field `schedule`, whose values are a Schedule or None.
-    One that was edited becomes `scheduled_at` and `scheduled_url`. In all other cases, the fields are unchanged.
+    One that was edited becomes `scheduled_at` and `scheduled_url`. If a new target replaced one that had taken effect,
+    the old target is the URL that visitors got. In all other cases, the fields are unchanged.
     """
     if change.fields.keys().isdisjoint(_STORED_FIELDS):
         return change.fields
+    if replaced := _replaced_url_in_use(change):
+        others = {name: values for name, values in change.fields.items() if name not in _STORED_FIELDS}
+        return others | {"target": (replaced, change.fields["target"][1])}
     stored = {name: _value_after(change, name, link, history) for name in _STORED_FIELDS}
     return _with_schedule(change.fields, stored, change.changed_at)
+
+
+def _replaced_url_in_use(change: LinkChange) -> str | None:
+    """Return the target after expiry that was in use, if the change has replaced it with a different target."""
+    (end, new_end), (url, new_url), (_, target) = (
+        change.fields.get(name, (None, None)) for name in (*_STORED_FIELDS, "target")
+    )
+    was_in_use = end and url and not _pending(end, url, change.changed_at)
+    return url if was_in_use and not (new_end or new_url) and target not in (None, url) else None
 
 
 def with_current_schedule(fields: _Fields, link: Link, now: datetime) -> _Fields:
