@@ -476,9 +476,10 @@ def test_a_double_click_does_not_reach_the_buttons_that_it_reveals(chromium: Bro
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         open_list(page, system, 2).first.get_by_role("checkbox").check()
         page.evaluate("window.clicked = []; addEventListener('click', ({ target }) => clicked.push(target.innerText))")
+        page.get_by_text("Actions", exact=True).dblclick()  # opens and closes them
         page.get_by_text("Actions", exact=True).click()
         page.get_by_text("Expiry", exact=True).dblclick()
-        assert page.evaluate("clicked") == ["Actions", "Expiry"]
+        assert page.evaluate("clicked") == ["Actions", "Actions", "Actions", "Expiry"]
 
 
 def test_on_a_phone_the_button_that_opens_the_actions_stays_in_its_place(chromium: Browser, system: System) -> None:

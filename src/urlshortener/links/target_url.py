@@ -114,6 +114,11 @@ def has_space(text: str) -> bool:
     return len(text.split(maxsplit=1)) > 1
 
 
+def is_in_domain(host: str, domain: str) -> bool:
+    """Whether a host is this domain or one of its subdomains. Both must be normalised."""
+    return host == domain or host.endswith(f".{domain}")
+
+
 def domain_of(url: str) -> str:
     """Return the host of a normalised URL, or an empty text if it has none, such as `mailto:cat@example.com`.
 

@@ -93,8 +93,9 @@ async def test_links_to_a_blocked_domain_are_marked(browser: httpx.AsyncClient, 
 async def test_a_domain_filter_shows_the_target_after_expiry_that_it_matches(browser: httpx.AsyncClient) -> None:
     await shorten(browser, "https://example.com/", expires_at="2030-01-15", expired_url="evil.example/x")
     confirmation = await browser.post("/ui/change?domain=evil.example", data={"all": "yes", "action": "disable"})
-    for page in (await browser.get("/ui?domain=evil.example"), confirmation):
-        assert ": https://evil.example/x" in text_of(page)
+    assert "Target after expiry: https://evil.example/x" in text_of(confirmation)
+    page = await browser.get("/ui?domain=evil.example")
+    assert "Target from Jan 16, 2030, 00:00: https://evil.example/x" in text_of(page)
     assert "evil.example" not in text_of(await browser.get("/ui"))
 
 
@@ -102,7 +103,7 @@ async def test_an_expired_link_shows_where_it_leads_now(browser: httpx.AsyncClie
     expires_at = (clock.at + timedelta(days=1)).date().isoformat()
     await shorten(browser, "https://example.com/", expires_at=expires_at, expired_url="example.com/over")
     clock.at += timedelta(days=3)
-    assert "example.com/over" in text_of(await browser.get("/ui"))
+    assert '<span class="target" title="https://example.com/over">' in (await browser.get("/ui")).text
 
 
 async def test_the_source_is_shown_first_after_it_has_been_edited(browser: httpx.AsyncClient) -> None:

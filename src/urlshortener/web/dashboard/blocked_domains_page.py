@@ -21,7 +21,7 @@ from urlshortener.links.own_hosts import OwnHosts
 from urlshortener.links.reversal import SEARCHED_CHANGES, URL_FIELDS
 from urlshortener.links.selection import ACTIVE, DISABLED, EXPIRED, SCHEDULED, LinkFilter
 from urlshortener.links.service import LinkService
-from urlshortener.links.target_url import domain_of, normalise_domain, normalise_url
+from urlshortener.links.target_url import domain_of, is_in_domain, normalise_domain, normalise_url
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import BLOCKED_DOMAINS
@@ -164,14 +164,16 @@ class BlockedDomainsPage:
         if domain and not blocking_domain:
             with suppress(Unavailable):
                 codes_to_enable = await self._find_disabled_during_block(principal, domain)
+        links = await self._links_to(principal, domain)
+        may_disable = not (links.are_all_disabled or was_unblocked)
         return await render(
             "blocked_domains.html",
             domain=domain,
             expired_code=expired_code,
             blocking_domain=blocking_domain,
-            links=await self._links_to(principal, domain),
+            links=links,
             parent=await self._links_to(principal, parent) if parent and not was_unblocked else None,
-            scheduled_codes=await self._find_scheduled(principal, domain) if domain and not was_unblocked else (),
+            scheduled_codes=await self._find_scheduled(principal, domain) if may_disable else (),
             is_in_file=blocking_domain in self._store.current.in_file,
             blocked_subdomains=sorted(
                 each for each in self._store.current.in_database or () if each.endswith(f".{domain}")
@@ -208,7 +210,7 @@ class BlockedDomainsPage:
         with suppress(Unavailable):
             page = await self._links.list(principal, _MAX_CHECKED_LINKS, None, LinkFilter(domain=domain, state=ACTIVE))
             scheduled = (link for link in page.links if link.has_scheduled_target(self._now()))
-            return [link.code for link in scheduled if not f".{domain_of(link.target)}".endswith(f".{domain}")]
+            return [link.code for link in scheduled if not is_in_domain(domain_of(link.target), domain)]
         return []
 
     async def _find_with_redirects(self, principal: Principal, listed: Sequence[BlockedDomain]) -> Sequence[str]:
@@ -228,7 +230,7 @@ class BlockedDomainsPage:
             if page.next is not None:
                 return True  # too many to check; an unnecessary warning is better than a missing one
             reached = {each for link in page.links for each in self._links.blocked_domains_of(link)}
-            return any(each == domain or each.endswith(f".{domain}") for each in reached)
+            return any(is_in_domain(each, domain) for each in reached)
         return False
 
     async def _links_to(self, principal: Principal, domain: str) -> _DomainLinks:

@@ -42,10 +42,9 @@ def with_schedule(change: LinkChange, link: Link | None, history: LinkHistory | 
     if change.fields.keys().isdisjoint(_STORED_FIELDS):
         return change.fields
     if replaced := _replaced_url_in_use(change):
-        others = {name: values for name, values in change.fields.items() if name not in _STORED_FIELDS}
-        return others | {"target": (replaced, change.fields["target"][1])}
+        return _other_fields(change.fields) | {"target": (replaced, change.fields["target"][1])}
     stored = {name: _value_after(change, name, link, history) for name in _STORED_FIELDS}
-    return _with_schedule(change.fields, stored, change.changed_at)
+    return _convert_fields(change.fields, stored, change.changed_at)
 
 
 def _replaced_url_in_use(change: LinkChange) -> str | None:
@@ -59,15 +58,15 @@ def _replaced_url_in_use(change: LinkChange) -> str | None:
 
 def with_current_schedule(fields: _Fields, link: Link, now: datetime) -> _Fields:
     """Like `with_schedule`, for the changes that an undo would reverse now."""
-    shown = _with_schedule(fields, {name: _as_text(getattr(link, name)) for name in _STORED_FIELDS}, now)
+    shown = _convert_fields(fields, {name: _as_text(getattr(link, name)) for name in _STORED_FIELDS}, now)
     return fields if "expires_at" in shown else shown  # a preview must show the real values of that date
 
 
-def _with_schedule(fields: _Fields, stored: Mapping[str, str | None], now: datetime) -> _Fields:
-    """`stored` has the values of the fields that were not changed."""
+def _convert_fields(fields: _Fields, stored: Mapping[str, str | None], now: datetime) -> _Fields:
+    """Replace the expiry fields as `with_schedule` describes. `stored` has the values of those that did not change."""
     ends, urls = (fields.get(name, (stored[name], stored[name])) for name in _STORED_FIELDS)
     old, new = (_pending(end, url, now) for end, url in zip(ends, urls, strict=True))
-    others = {name: values for name, values in fields.items() if name not in _STORED_FIELDS}
+    others = _other_fields(fields)
     if old and new:
         edited = {"scheduled_at": ends, "scheduled_url": urls}
         return others | {name: (before, after) for name, (before, after) in edited.items() if before != after}
@@ -79,6 +78,10 @@ def _with_schedule(fields: _Fields, stored: Mapping[str, str | None], now: datet
     if new and ends[0] and fields.get("target", (None, None))[1] == urls[0]:  # it follows an earlier one
         return others | {"schedule": (None, new)}
     return fields
+
+
+def _other_fields(fields: _Fields) -> dict[str, tuple[Any, Any]]:
+    return {name: values for name, values in fields.items() if name not in _STORED_FIELDS}
 
 
 def _value_after(change: LinkChange, name: str, link: Link | None, history: LinkHistory | None) -> str | None:
@@ -112,7 +115,7 @@ def new_schedule(change: LinkChange) -> Schedule | None:
 
 
 def was_removed_after_use(change: LinkChange, history: LinkHistory | None) -> bool:
-    """Whether the change concerns a target after expiry that took effect before it was removed. That is no undo."""
+    """Whether a scheduled change had taken effect when it was removed. Such a removal does not count as an undo."""
     if history is None or change.fields.keys().isdisjoint(_STORED_FIELDS):
         return False
     for later in _later_changes(change, "expired_url", history):

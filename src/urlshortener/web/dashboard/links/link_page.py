@@ -222,7 +222,7 @@ class LinkPages:
             "restored_fields": () if error else edited_settings(form),
             "has_past_end": has_past_end(form, self._now()),
             "is_saved": "saved" in request.query_params,
-            "is_saved_here": request.query_params.get("saved") == "1",  # and not on the page for scheduling
+            "has_saved_settings": request.query_params.get("saved") == "1",  # SchedulePage sends another value
             "has_space": "space" in request.query_params,
             "parameters": PARAMETERS,
             "examples": forwarding_examples(link),

@@ -410,7 +410,7 @@ class ListPages:
 def _who_set_domain(history: LinkHistory, domain: str) -> Sequence[str]:
     """Return who has changed the target, or the target after expiry, to a URL on this domain or a subdomain."""
     urls = ((each.changed_by, each.fields[name][1]) for each in history.changes for name in URL_FIELDS & {*each.fields})
-    return sorted({by for by, url in urls if by and url and f".{target_url.domain_of(url)}".endswith(f".{domain}")})
+    return sorted({by for by, url in urls if by and url and target_url.is_in_domain(target_url.domain_of(url), domain)})
 
 
 def _restored_code(request: Request) -> str | None:

@@ -79,7 +79,7 @@ async def show_schedule_form(
         links=links[:LINKS_ON_A_PAGE],
         codes=codes,
         total=total,
-        revives_links=await _includes_expired(service, principal, view, links, total=total, now=now),
+        has_expired_links=await _includes_expired(service, principal, view, links, total=total, now=now),
         has_other_pages=await has_other_pages(service, principal, view, codes),
         form=_shown_fields(form),
         errors=schedule_errors(error),
