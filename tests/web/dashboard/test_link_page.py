@@ -246,9 +246,11 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
     countries = await browser.get("/ui/links/cat?csv=country")
     assert countries.headers["content-disposition"].endswith("''cat_country_2026-11-23_2026-11-23_UTC.csv")
     assert countries.text.splitlines() == ["\ufeffcountry,clicks,name", "DE,2,Germany", "unknown,1,unknown"]
+    clock.advance(minutes=8)
     hours = (await browser.get("/ui/links/cat?period=today&csv=clicks")).text.splitlines()
     assert (hours[0], hours[10]) == ("\ufeffhour,clicks,previous_clicks,note", "2026-11-23 09:00,0,0,")
-    assert hours[11] == "2026-11-23 10:00,3,0,Partial: both periods are counted up to 10:00 UTC."
+    note = "Partial: counted up to 10:08 UTC. The previous period is counted up to 10:15 (UTC)."
+    assert hours[11] == f"2026-11-23 10:00,3,0,{note}"
     assert (await browser.get("/ui/links/cat?csv=colour")).status_code == 404
     assert (await browser.get("/ui/links/unknown?csv=clicks")).status_code == 404
 

@@ -78,5 +78,11 @@ def _graph_rows(clicks: Clicks, zone: tzinfo) -> Sequence[dict[str, object]]:
             rows[position]["previous_day"] = clicks.before.start + position * _DAY
     if previous and not (clicks.has_ended or clicks.compares_without_today):
         current = series.position_at(clicks.read_at)
-        rows[current]["note"] = f"Partial: both periods are counted up to {clicks.read_at.astimezone(zone):%H:%M %Z}."
+        rows[current]["note"] = _partial_note(clicks, zone)
     return rows
+
+
+def _partial_note(clicks: Clicks, zone: tzinfo) -> str:
+    """Say how far each period is counted. The previous one ends with a full 15-minute bucket, as on the page."""
+    note = f"Partial: counted up to {clicks.read_at.astimezone(zone):%H:%M %Z}."
+    return f"{note} The previous period is counted up to {clicks.cutoff or '24:00'} ({clicks.zone})."
