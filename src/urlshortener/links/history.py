@@ -7,6 +7,8 @@ from typing import Any, NamedTuple
 
 from urlshortener.links.link import Link
 
+EXPIRY_FIELDS = "expires_at", "expired_url"
+
 _FIELDS = [name for name in Link.__slots__ if name not in ("id", "code", "created_at", "updated_at", "version")]
 
 
@@ -34,6 +36,23 @@ class LinkChange:
         if len(self.fields) == len(removed) == 1 and len(added) <= 1:
             return removed.pop(), next(iter(added), None)
         return None
+
+    @property
+    def replaced_expired_url(self) -> str | None:
+        """The target after expiry, if visitors were being sent to it and the change replaced it with a new target."""
+        (end, new_end), (url, new_url), (_, target) = (
+            self.fields.get(name, (None, None)) for name in (*EXPIRY_FIELDS, "target")
+        )
+        had_expired = end and datetime.fromisoformat(end) <= self.changed_at
+        return url if had_expired and not (new_end or new_url) and target not in (None, url) else None
+
+    @property
+    def effective_fields(self) -> Mapping[str, tuple[Any, Any]]:
+        """Like `fields`, but replacing a target after expiry that was in use counts as a plain change of target."""
+        if not (url := self.replaced_expired_url):
+            return self.fields
+        others = {name: values for name, values in self.fields.items() if name not in EXPIRY_FIELDS}
+        return others | {"target": (url, self.fields["target"][1])}
 
 
 @dataclass(frozen=True, slots=True)

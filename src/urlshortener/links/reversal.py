@@ -40,7 +40,8 @@ def plan_reversal(change: LinkChange, link: Link, history: LinkHistory | None, n
     Without it, no URL is restored.
     """
     values = values_to_restore(change, link, history)
-    manual = {name for name in URL_FIELDS if name in values and not _is_old_url_trusted(change, name, history)}
+    sources = {"target": "expired_url" if change.replaced_expired_url else "target", "expired_url": "expired_url"}
+    manual = {name for name in URL_FIELDS & values.keys() if not _is_old_url_trusted(change, sources[name], history)}
     manual |= find_invalid_fields(values, link, now)
     possible = {name: value for name, value in values.items() if name not in manual}
     return Reversal(Change(**possible), frozenset(manual), is_undone(change, link, history))
@@ -65,7 +66,7 @@ def values_to_restore(change: LinkChange, link: Link, history: LinkHistory | Non
 
 def _different_values(change: LinkChange, link: Link, history: LinkHistory | None) -> dict[str, Any]:
     """Return the values from before a change that differ from the current ones."""
-    old = {name: _old_value(change, name, link, history) for name in _FIELDS.intersection(change.fields)}
+    old = {name: _old_value(change, name, link, history) for name in _FIELDS.intersection(change.effective_fields)}
     return {name: value for name, value in old.items() if value != getattr(link, name)}
 
 
@@ -89,7 +90,7 @@ def find_earlier_urls(link: Link, history: LinkHistory, author: str) -> dict[str
 
 def _old_value(change: LinkChange, name: str, link: Link, history: LinkHistory | None) -> Any:
     """Return the value of a field without the change. Tags that were added or removed later stay as they are."""
-    old, new = change.fields[name]
+    old, new = change.effective_fields[name]
     if name == "tags":
         added = {_follow_renames(tag, change, link, history) if history else tag for tag in set(new) - set(old)}
         return tuple(sorted(set(link.tags) - added | (set(old) - set(new))))

@@ -8,10 +8,11 @@ import pytest
 
 from tests.web.conftest import Clock, Links
 from tests.web.dashboard.pages import change, follow, save, settings_form, shorten, text_of
+from tests.web.dashboard.undo import INTRUDER
 from urlshortener.links.history import LinkChange
 from urlshortener.links.link import Change
 from urlshortener.links.own_hosts import OwnHosts
-from urlshortener.principal import ADMIN
+from urlshortener.principal import ADMIN, Principal
 from urlshortener.web.dashboard.labels import author_name
 from urlshortener.web.dashboard.links import target_form
 from urlshortener.web.dashboard.render import undo_url
@@ -19,6 +20,7 @@ from urlshortener.web.dashboard.scheduled_changes import new_schedule, with_sche
 
 TICKETS, VIDEO, PHOTOS = (f"https://example.com/{name}" for name in ("tickets", "video", "photos"))
 MARCH, APRIL = datetime(2027, 3, 1, tzinfo=UTC), datetime(2027, 4, 1, tzinfo=UTC)
+TOMORROW = datetime(2026, 11, 24, tzinfo=UTC)
 SCHEDULED = {"expires_at": MARCH, "expired_url": VIDEO}
 DETAILS = f"Target from Mar 1, 2027, 00:00: {VIDEO}"
 HISTORY = "/ui/links/fair?tab=history"
@@ -29,9 +31,9 @@ async def fair(browser: httpx.AsyncClient) -> None:
     await shorten(browser, TICKETS, code="fair")
 
 
-async def update(links: Links, *steps: dict[str, Any], code: str = "fair") -> None:
+async def update(links: Links, *steps: dict[str, Any], code: str = "fair", by: Principal = ADMIN) -> None:
     for values in filter(None, steps):
-        await links.service.update(ADMIN, code, Change(**values), OwnHosts((), ()))
+        await links.service.update(by, code, Change(**values), OwnHosts((), ()))
 
 
 async def latest_change(browser: httpx.AsyncClient) -> str:
@@ -97,7 +99,7 @@ async def test_later_changes_do_not_alter_the_description_of_earlier_ones(
 async def test_extending_a_link_after_its_expiry_is_not_described_as_a_scheduled_change(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:
-    await update(links, {"expires_at": datetime(2026, 11, 24, tzinfo=UTC), "expired_url": VIDEO})
+    await update(links, {"expires_at": TOMORROW, "expired_url": VIDEO})
     clock.advance(days=2)
     await update(links, {"expires_at": MARCH})
     assert await latest_change(browser) == "changed the expiry date from Nov 23, 2026 to Feb 28, 2027"
@@ -106,7 +108,7 @@ async def test_extending_a_link_after_its_expiry_is_not_described_as_a_scheduled
 @pytest.fixture
 async def switched(links: Links, clock: Clock) -> None:
     """The link has led to VIDEO since yesterday."""
-    await update(links, {"expires_at": datetime(2026, 11, 24, tzinfo=UTC), "expired_url": VIDEO})
+    await update(links, {"expires_at": TOMORROW, "expired_url": VIDEO})
     clock.advance(days=2)
 
 
@@ -156,7 +158,7 @@ async def test_restoring_an_old_target_warns_that_another_one_is_in_use(
     browser: httpx.AsyncClient, links: Links
 ) -> None:
     await update(links, {"target": PHOTOS})
-    assert f"visitors go to {VIDEO} instead" in text_of(await browser.get("/ui/links/fair?tab=settings&restore=3"))
+    assert f"have been sent to {VIDEO} instead" in text_of(await browser.get("/ui/links/fair?tab=settings&restore=3"))
     assert not (await settings_form(browser, "fair", restore="3")).get("replaces_expired_url")
 
 
@@ -165,7 +167,7 @@ async def test_restoring_an_old_target_warns_that_another_one_is_in_use(
 async def test_a_change_counts_as_undone_only_if_it_was_removed_before_its_time(
     browser: httpx.AsyncClient, links: Links, clock: Clock, path: str, days: int, is_undone: bool
 ) -> None:
-    await update(links, {"expires_at": datetime(2026, 11, 24, tzinfo=UTC)}, {"expired_url": VIDEO})
+    await update(links, {"expires_at": TOMORROW}, {"expired_url": VIDEO})
     clock.advance(days=days)
     await update(links, {"target": PHOTOS, "expires_at": None, "expired_url": None})
     assert ('class="state undone"' in (await browser.get(path)).text) == is_undone
@@ -175,6 +177,74 @@ async def test_a_change_counts_as_undone_only_if_it_was_removed_before_its_time(
 async def test_the_history_compares_a_new_target_with_the_one_that_was_in_use(browser: httpx.AsyncClient) -> None:
     await save(browser, "fair", url=PHOTOS)
     assert await latest_change(browser) == f"changed the target Before: {VIDEO} After: {PHOTOS}"
+
+
+@pytest.mark.usefixtures("switched")
+@pytest.mark.parametrize("changes", [{"remove_dates": "on"}, {"expires_at": ""}])
+async def test_a_new_target_also_removes_the_one_in_use_if_the_date_is_cleared(
+    browser: httpx.AsyncClient, links: Links, changes: dict[str, str]
+) -> None:
+    await save(browser, "fair", url=PHOTOS, **changes)
+    link = await links.service.get(ADMIN, "fair")
+    assert (link.target, link.expires_at, link.expired_url) == (PHOTOS, None, None)
+
+
+@pytest.mark.usefixtures("switched")
+async def test_a_restored_target_with_utm_parameters_can_replace_the_one_in_use(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, links: Links
+) -> None:
+    await update(links, {"target": f"{PHOTOS}?utm_source=poster", "expired_url": f"{VIDEO}?utm_source=poster"})
+    checked = {"replaces_expired_url": (await settings_form(browser, "fair"))["replaces_expired_url"]}
+    await browser.post("/ui/links/fair", data=await settings_form(browser, "fair", restore="3") | checked)
+    assert (await shortener.get("/fair")).headers["Location"] == TICKETS
+
+
+@pytest.mark.usefixtures("switched")
+@pytest.mark.parametrize("query", [{}, {"undo": "1"}])
+async def test_undoing_a_new_target_restores_the_one_that_was_in_use(
+    browser: httpx.AsyncClient, shortener: httpx.AsyncClient, query: dict[str, str]
+) -> None:
+    saved = await browser.get((await save(browser, "fair", url=PHOTOS)).headers["Location"])
+    assert "restore=3" in follow(saved, "Undo the target change…") and "video" in follow(
+        saved, "Search for the old target"
+    )
+    await browser.post("/ui/links/fair", data=await settings_form(browser, "fair", restore="3", **query))
+    assert (await shortener.get("/fair")).headers["Location"] == VIDEO
+    assert f"After: {PHOTOS} undone" in text_of(await browser.get(HISTORY))
+
+
+@pytest.mark.parametrize(("scheduled_by", "expected"), [(ADMIN, VIDEO), (INTRUDER, PHOTOS)])
+async def test_activity_restores_the_target_that_was_in_use_only_if_somebody_else_had_set_it(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, scheduled_by: Principal, expected: str
+) -> None:
+    await update(links, {"expires_at": TOMORROW, "expired_url": VIDEO}, by=scheduled_by)
+    clock.advance(days=2)
+    await update(links, {"target": PHOTOS, "expires_at": None, "expired_url": None}, by=INTRUDER)
+    await browser.post("/ui/activity", data={"undo": "fair", "version": "3"})
+    link = await links.service.get(ADMIN, "fair")
+    assert (link.target, link.expired_url) == (expected, None)
+
+
+@pytest.mark.parametrize("path", [HISTORY, "/ui/activity"])
+@pytest.mark.parametrize("removed", [["expires_at", "expired_url"], ["expired_url", "expires_at"], ["expired_url"]])
+async def test_a_change_that_took_effect_does_not_count_as_undone_if_it_is_removed_in_steps(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, path: str, removed: list[str]
+) -> None:
+    await update(links, {"expires_at": TOMORROW}, {"expired_url": VIDEO})
+    clock.advance(days=2)
+    await update(links, *({name: None} for name in removed))
+    page = (await browser.get(path)).text
+    assert 'class="state outdated"' in page and 'class="state undone"' not in page
+
+
+@pytest.mark.parametrize("path", [HISTORY, "/ui/activity"])
+async def test_a_removed_expiry_date_still_counts_as_undone_after_a_later_scheduled_change(
+    browser: httpx.AsyncClient, links: Links, clock: Clock, path: str
+) -> None:
+    await update(links, {"expires_at": MARCH}, {"expires_at": None}, {"expires_at": TOMORROW, "expired_url": VIDEO})
+    clock.advance(days=2)
+    await save(browser, "fair", url=PHOTOS)
+    assert "Feb 28, 2027 undone" in text_of(await browser.get(path))
 
 
 async def test_the_preview_of_an_undo_names_the_scheduled_change(
@@ -212,7 +282,7 @@ async def test_the_form_for_many_links_warns_only_if_one_of_them_has_expired(
     browser: httpx.AsyncClient, links: Links, clock: Clock, monkeypatch: pytest.MonkeyPatch, has_expired: bool
 ) -> None:
     monkeypatch.setattr(target_form, "_INSPECTED_LINKS", 1)
-    await update(links, {"expires_at": datetime(2026, 11, 24, tzinfo=UTC) if has_expired else MARCH})
+    await update(links, {"expires_at": TOMORROW if has_expired else MARCH})
     clock.advance(days=2)
     await shorten(browser, TICKETS, code="newer")
     page = await change(browser, "/ui/change?q=tickets", action="schedule", all="yes")

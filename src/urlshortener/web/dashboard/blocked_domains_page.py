@@ -165,7 +165,7 @@ class BlockedDomainsPage:
             with suppress(Unavailable):
                 codes_to_enable = await self._find_disabled_during_block(principal, domain)
         links = await self._links_to(principal, domain)
-        may_disable = not (links.are_all_disabled or was_unblocked)
+        offers_disabling = not (links.are_all_disabled or was_unblocked)
         return await render(
             "blocked_domains.html",
             domain=domain,
@@ -173,7 +173,7 @@ class BlockedDomainsPage:
             blocking_domain=blocking_domain,
             links=links,
             parent=await self._links_to(principal, parent) if parent and not was_unblocked else None,
-            scheduled_codes=await self._find_scheduled(principal, domain) if may_disable else (),
+            scheduled_codes=await self._find_scheduled(principal, domain) if offers_disabling else (),
             is_in_file=blocking_domain in self._store.current.in_file,
             blocked_subdomains=sorted(
                 each for each in self._store.current.in_database or () if each.endswith(f".{domain}")

@@ -259,8 +259,9 @@ def _replaces_expired_url(form: Mapping[str, str], link: Link, values: Mapping[s
     """
     if link.expires_at is None or form.get("replaces_expired_url") != link.expires_at.isoformat():
         return False
-    is_current = form.get("shown_expired_url") == expired_url_fields(link.target, link.expired_url)["expired_url"]
-    has_new_expiry = "expires_at" in values or (_is_edited(form, "expired_url") and values.get("expired_url"))
+    without_utm = expired_url_fields(link.target, link.expired_url)["expired_url"]
+    is_current = form.get("shown_expired_url") in (link.expired_url, without_utm)  # `restoring_form` has the full URL
+    has_new_expiry = values.get("expires_at") or (_is_edited(form, "expired_url") and values.get("expired_url"))
     return is_current and _is_edited(form, "url") and not has_new_expiry
 
 

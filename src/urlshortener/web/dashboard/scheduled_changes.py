@@ -7,11 +7,10 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from urlshortener.links.history import LinkChange, LinkHistory
+from urlshortener.links.history import EXPIRY_FIELDS, LinkChange, LinkHistory
 from urlshortener.links.link import Link
 from urlshortener.links.url_parameters import raw_utm_parameters, replace_parameters
 
-_STORED_FIELDS = "expires_at", "expired_url"
 _MAX_SHARED_URL_LENGTH = 200
 
 _Fields = Mapping[str, tuple[Any, Any]]  # as in LinkChange
@@ -36,37 +35,25 @@ def with_schedule(change: LinkChange, link: Link | None, history: LinkHistory | 
     """Return the fields of a change for `describe`.
 
     A scheduled change that was added or removed becomes the field `schedule`, whose values are a Schedule or None.
-    One that was edited becomes `scheduled_at` and `scheduled_url`. If a new target replaced one that had taken effect,
-    the old target is the URL that visitors got. In all other cases, the fields are unchanged.
+    One that was edited becomes `scheduled_at` and `scheduled_url`. Otherwise, return its `effective_fields`.
     """
-    if change.fields.keys().isdisjoint(_STORED_FIELDS):
-        return change.fields
-    if replaced := _replaced_url_in_use(change):
-        return _other_fields(change.fields) | {"target": (replaced, change.fields["target"][1])}
-    stored = {name: _value_after(change, name, link, history) for name in _STORED_FIELDS}
+    if change.effective_fields.keys().isdisjoint(EXPIRY_FIELDS):
+        return change.effective_fields
+    stored = {name: _value_after(change, name, link, history) for name in EXPIRY_FIELDS}
     return _convert_fields(change.fields, stored, change.changed_at)
-
-
-def _replaced_url_in_use(change: LinkChange) -> str | None:
-    """Return the target after expiry that was in use, if the change has replaced it with a different target."""
-    (end, new_end), (url, new_url), (_, target) = (
-        change.fields.get(name, (None, None)) for name in (*_STORED_FIELDS, "target")
-    )
-    was_in_use = end and url and not _pending(end, url, change.changed_at)
-    return url if was_in_use and not (new_end or new_url) and target not in (None, url) else None
 
 
 def with_current_schedule(fields: _Fields, link: Link, now: datetime) -> _Fields:
     """Like `with_schedule`, for the changes that an undo would reverse now."""
-    shown = _convert_fields(fields, {name: _as_text(getattr(link, name)) for name in _STORED_FIELDS}, now)
-    return fields if "expires_at" in shown else shown  # a preview must show the real values of that date
+    shown = _convert_fields(fields, {name: _as_text(getattr(link, name)) for name in EXPIRY_FIELDS}, now)
+    return fields if "expires_at" in shown else shown  # do not show an expiry change that the undo would not make
 
 
 def _convert_fields(fields: _Fields, stored: Mapping[str, str | None], now: datetime) -> _Fields:
     """Replace the expiry fields as `with_schedule` describes. `stored` has the values of those that did not change."""
-    ends, urls = (fields.get(name, (stored[name], stored[name])) for name in _STORED_FIELDS)
+    ends, urls = (fields.get(name, (stored[name], stored[name])) for name in EXPIRY_FIELDS)
     old, new = (_pending(end, url, now) for end, url in zip(ends, urls, strict=True))
-    others = _other_fields(fields)
+    others = {name: values for name, values in fields.items() if name not in EXPIRY_FIELDS}
     if old and new:
         edited = {"scheduled_at": ends, "scheduled_url": urls}
         return others | {name: (before, after) for name, (before, after) in edited.items() if before != after}
@@ -78,10 +65,6 @@ def _convert_fields(fields: _Fields, stored: Mapping[str, str | None], now: date
     if new and ends[0] and fields.get("target", (None, None))[1] == urls[0]:  # it follows an earlier one
         return others | {"schedule": (None, new)}
     return fields
-
-
-def _other_fields(fields: _Fields) -> dict[str, tuple[Any, Any]]:
-    return {name: values for name, values in fields.items() if name not in _STORED_FIELDS}
 
 
 def _value_after(change: LinkChange, name: str, link: Link | None, history: LinkHistory | None) -> str | None:
@@ -107,21 +90,25 @@ def _pending(end: str | None, url: str | None, now: datetime) -> Schedule | None
 
 def new_schedule(change: LinkChange) -> Schedule | None:
     """Return the schedule if a change has set its time and its URL, and has no immediate effect on visitors."""
-    if change.fields.keys() != {*_STORED_FIELDS}:
+    if change.fields.keys() != {*EXPIRY_FIELDS}:
         return None
-    (old_end, end), (_, url) = (change.fields[name] for name in _STORED_FIELDS)
+    (old_end, end), (_, url) = (change.fields[name] for name in EXPIRY_FIELDS)
     had_expired = old_end and datetime.fromisoformat(old_end) <= change.changed_at
     return None if had_expired else _pending(end, url, change.changed_at)
 
 
-def was_removed_after_use(change: LinkChange, history: LinkHistory | None) -> bool:
+def was_removed_after_use(change: LinkChange, link: Link, history: LinkHistory | None) -> bool:
     """Whether a scheduled change had taken effect when it was removed. Such a removal does not count as an undo."""
-    if history is None or change.fields.keys().isdisjoint(_STORED_FIELDS):
+    if history is None or change.effective_fields.keys().isdisjoint(EXPIRY_FIELDS):
         return False
-    for later in _later_changes(change, "expired_url", history):
-        if later.fields["expired_url"][1] is None:
-            end = later.fields.get("expires_at", (None, None))[0]
-            return end is not None and datetime.fromisoformat(end) <= later.changed_at
+    for later in reversed(history.changes):
+        expiry = {name: later.fields[name] for name in EXPIRY_FIELDS if name in later.fields}
+        if later.version > change.version and any(new is None for _, new in expiry.values()):
+            end, url = (
+                expiry[name][0] if name in expiry else _value_after(later, name, link, history)
+                for name in EXPIRY_FIELDS
+            )
+            return bool(end and url) and not _pending(end, url, later.changed_at)
     return False
 
 

@@ -236,7 +236,7 @@ def _is_undone(entry: ActivityEntry, links: Mapping[str, Link], histories: Mappi
     if "deleted_at" in fields:
         return link.is_deleted != (fields["deleted_at"][1] is not None)
     history = histories.get(link.code)
-    if link.is_deleted or was_removed_after_use(entry.change, history):
+    if link.is_deleted or was_removed_after_use(entry.change, link, history):
         return False
     return is_undone(entry.change, link, history)
 

@@ -29,13 +29,13 @@ def undo_state(change: LinkChange, link: Link, history: LinkHistory, now: dateti
     """Return the state of a change in `history`. An old URL may be harmful, so it always needs a review."""
     is_edit = "deleted_at" not in change.fields
     if is_edit and is_undone(change, link, history):
-        return UndoState.CHANGED_AGAIN if was_removed_after_use(change, history) else UndoState.UNDONE
+        return UndoState.CHANGED_AGAIN if was_removed_after_use(change, link, history) else UndoState.UNDONE
     is_outdated = is_edit and was_changed_again(change, history)
     if is_edit and not is_outdated and not plan_reversal(change, link, None, now).manual_fields:
         return UndoState.DIRECT
     if values_to_restore(change, link, history).keys() - {"target"}:
         return UndoState.REVIEW
-    if "target" in change.fields and change.fields["target"][0] != link.target:
+    if "target" in change.fields and change.effective_fields["target"][0] != link.target:
         return UndoState.OLD_TARGET
     return UndoState.CHANGED_AGAIN if is_outdated else UndoState.IMPOSSIBLE
 
@@ -46,7 +46,7 @@ def shown_undo_state(
     """Like `undo_state`, but BLOCKED if the undo would be refused because of a blocked domain."""
     state = undo_state(change, link, history, now)
     if state is UndoState.OLD_TARGET:
-        with_old_target = replace(link, target=change.fields["target"][0], expires_at=None)
+        with_old_target = replace(link, target=change.effective_fields["target"][0], expires_at=None)
         return UndoState.BLOCKED if links.blocked_domains_of(with_old_target) else state
     if state is UndoState.DIRECT:
         with suppress(Unavailable):  # the undo itself checks the domain again

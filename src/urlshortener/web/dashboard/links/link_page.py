@@ -174,7 +174,7 @@ class LinkPages:
             history = await self._links.history(principal, link.code, _MAX_CHANGES)
             earlier = replace(link, **values_to_restore(change, link, history))
         elif "target" in change.fields:
-            earlier = replace(link, target=change.fields["target"][0])
+            earlier = replace(link, target=change.effective_fields["target"][0])
         return settings_form(link, zone) if earlier == link else restoring_form(link, earlier, zone)
 
     async def _show_clicks(self, request: Request, principal: Principal, link: Link) -> Response:
@@ -222,7 +222,7 @@ class LinkPages:
             "restored_fields": () if error else edited_settings(form),
             "has_past_end": has_past_end(form, self._now()),
             "is_saved": "saved" in request.query_params,
-            "has_saved_settings": request.query_params.get("saved") == "1",  # SchedulePage sends another value
+            "was_submitted": request.query_params.get("saved") == "1",  # this form, not the one for a scheduled change
             "has_space": "space" in request.query_params,
             "parameters": PARAMETERS,
             "examples": forwarding_examples(link),

@@ -159,7 +159,7 @@ async def _find_previous_target(service: LinkService, principal: Principal, link
 
 def _previous_target(history: LinkHistory) -> str:
     """Return the previous target. The result is empty if there is none, or if it was reverted and may be harmful."""
-    changes = [change.fields["target"] for change in history.changes if "target" in change.fields]
+    changes = [change.effective_fields["target"] for change in history.changes if "target" in change.fields]
     if not changes:
         return ""
     (previous, current), *earlier = changes
