@@ -396,9 +396,9 @@ def test_only_actions_that_change_the_selected_links_are_offered(chromium: Brows
         rows.first.get_by_role("link").first.press("d")  # only selects the link
         expect(enable).to_be_hidden()
         hint, code = page.locator("#press-again:visible"), rows.first.get_by_role("checkbox").get_attribute("value")
-        expect(hint).to_have_text(f"Disable (/{code}): press d again to confirm.")
+        expect(hint).to_have_text(f"Only /{code} is selected. Disable: press d again to confirm.")
         page.keyboard.press("Delete")  # another key does not confirm
-        expect(hint).to_have_text(f"Delete (/{code}): press Del again to confirm.")
+        expect(hint).to_have_text(f"Only /{code} is selected. Delete: press Del again to confirm.")
         page.keyboard.press("d")
         page.keyboard.press("d")
         page.get_by_role("link", name="Select this link").click()

@@ -84,6 +84,8 @@ def create_full_list(system: System) -> list[str]:
             code=f"link-{number}",
             title=japanese(30),
             tags=["sale", "poster" if number else "flyer", *(japanese(8) for _ in range(8))],
+            expires_at="2098-01-01T00:00:00Z",
+            expired_url=f"https://example.com/{noise(50).hex()}",
         )
         for number in range(41)
     ]

@@ -38,6 +38,17 @@ def test_a_link_is_skipped_by_keyboard(chromium: Browser, system: System, look: 
         assert is_enabled(system, skipped) and not is_enabled(system, other)
 
 
+def test_a_page_keeps_its_own_styles_while_it_is_replaced(chromium: Browser, system: System) -> None:
+    with new_page(chromium) as page:
+        sign_in(page, system)
+        code, _ = open_preview(page, system)
+        page.get_by_label(f"Skip: {code}").click()
+        expect(page.get_by_text("will not be changed")).to_be_visible()
+        page.locator("body link[rel=stylesheet]").evaluate("link => link.remove()")
+        expect(page.locator(".timeline > li").first).to_have_css("padding-left", "52px")
+        expect(page.locator("head link[href*='history.css']")).to_have_count(1)
+
+
 def test_a_link_stays_skipped_if_another_time_is_typed(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)

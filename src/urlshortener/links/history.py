@@ -71,11 +71,11 @@ class LinkHistory:
         return next((change for change in self.changes if change.version == version), None)
 
 
-def has_original_target(link: Link, history: LinkHistory | None) -> bool:
-    """Return whether a link is known to have had the same target since it was created."""
+def has_original_value(link: Link, history: LinkHistory | None, name: str) -> bool:
+    """Return whether a field of a link is known to have had the same value since the link was created."""
     if history is None or history.next is not None:
         return link.version == 1
-    return not any("target" in change.fields for change in history.changes)
+    return not any(name in change.fields for change in history.changes)
 
 
 class ChangeCursor(NamedTuple):

@@ -56,6 +56,15 @@ async def test_a_target_after_expiry_is_shown_for_new_links(browser: httpx.Async
         assert text_of(await browser.get(f"/ui/activity{query}")).count(f"Target after expiry: {EVIL}") == count
 
 
+async def test_a_later_target_after_expiry_is_not_attributed_to_the_creation(
+    browser: httpx.AsyncClient, links: Links, clock: Clock
+) -> None:
+    await create(links, clock, *CODES[:4])
+    await links.service.update(INTRUDER, "link003", Change(expired_url=EVIL), NO_HOSTS)
+    for query in ("", "&each=1"):
+        assert f"Current target after expiry: {EVIL}" in text_of(await browser.get(f"/ui/activity?name=admin{query}"))
+
+
 async def test_an_entry_is_not_combined_with_much_later_ones(
     browser: httpx.AsyncClient, links: Links, clock: Clock
 ) -> None:

@@ -276,6 +276,16 @@ async def test_a_change_of_the_target_and_other_fields_is_undone_in_one_form(
     assert link.note == "added later"
 
 
+async def test_only_the_target_of_a_larger_change_can_be_restored(browser: httpx.AsyncClient, links: Links) -> None:
+    await shorten(browser, "https://example.com/old", code="cat")
+    await links.service.update(INTRUDER, "cat", Change("https://example.com/new", tags=("sale",)), NO_HOSTS)
+    form = await browser.get(follow(await browser.get("/ui/activity"), "Restore only the old target…"))
+    await browser.post("/ui/links/cat", data=SettingsFields(form.text).fields)
+    link = await links.service.get(ADMIN, "cat")
+    assert (link.target, link.tags) == ("https://example.com/old", ("sale",))
+    assert "Now leads to https://example.com/old changed again" in text_of(await browser.get("/ui/activity"))
+
+
 @pytest.mark.parametrize("title", ["Cat", "Wrong"])
 @pytest.mark.parametrize("changes_it_again", [False, True])
 async def test_undoing_a_whole_change_also_restores_the_target_after_expiry(

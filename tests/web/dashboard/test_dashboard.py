@@ -117,7 +117,7 @@ async def test_links_are_filtered_by_their_state(browser: httpx.AsyncClient, clo
     for state in ("active", "disabled", "expired", "scheduled"):
         assert await found(browser, state=state) == [state]
     assert len(await found(browser)) == len(await found(browser, state="unknown")) == 4
-    assert '<span class="state scheduled">scheduled</span>' in (await browser.get("/ui?state=scheduled")).text
+    assert '<span class="state scheduled">not active yet</span>' in (await browser.get("/ui?state=scheduled")).text
 
 
 async def test_links_can_be_sorted(browser: httpx.AsyncClient, clock: Clock, tmp_path: Path) -> None:

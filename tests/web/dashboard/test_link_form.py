@@ -126,7 +126,7 @@ async def test_one_checkbox_removes_the_start_and_the_end(browser: httpx.AsyncCl
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", starts_at="2030-01-01", starts_at_time="10:00", expires_at="2030-01-15")
     text = text_of(await browser.get("/ui/links/cat?tab=history"))
-    assert "scheduled from Jan 1, 2030" in text and "set the expiry date to Jan 15, 2030" in text
+    assert "not active yet starts Jan 1, 2030" in text and "set the expiry date to Jan 15, 2030" in text
     await save(browser, "cat", remove_dates="on", starts_at_time="")
     link = await links.service.get(ADMIN, "cat")
     assert (link.starts_at, link.expires_at) == (None, None)

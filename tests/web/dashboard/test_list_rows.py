@@ -80,7 +80,7 @@ async def test_links_to_a_blocked_domain_are_marked(browser: httpx.AsyncClient, 
     await shorten(browser, "https://example.com/", code="never")
     links.blocked_domains.in_file = frozenset({"evil.example"})
     text = text_of(await browser.get("/ui"))
-    assert set(re.findall(r"(now|later|never) (?:target changes on Jan 16, 2030 )?blocked domain", text)) == {
+    assert set(re.findall(r"(now|later|never) blocked domain", text)) == {
         "later",
         "now",
     }
@@ -91,11 +91,11 @@ async def test_links_to_a_blocked_domain_are_marked(browser: httpx.AsyncClient, 
 
 
 async def test_a_domain_filter_shows_the_target_after_expiry_that_it_matches(browser: httpx.AsyncClient) -> None:
-    await shorten(browser, "https://example.com/", expires_at="2030-01-15", expired_url="evil.example/x")
+    await shorten(browser, "https://example.com/", expired_url="evil.example/x")
     confirmation = await browser.post("/ui/change?domain=evil.example", data={"all": "yes", "action": "disable"})
     assert "Target after expiry: https://evil.example/x" in text_of(confirmation)
     page = await browser.get("/ui?domain=evil.example")
-    assert "Target from Jan 16, 2030, 00:00: https://evil.example/x" in text_of(page)
+    assert "Target after expiry: https://evil.example/x" in text_of(page)
     assert "evil.example" not in text_of(await browser.get("/ui"))
 
 

@@ -140,7 +140,8 @@ async def test_admins_change_roles_and_remove_people(browser: httpx.AsyncClient,
     assert [each.role for each in await people.list(ADMIN)] == ["editor"]
     assert "/ui/invitation/" in (await browser.post("/ui/people", data={"email": ANA})).text
     assert [each.role for each in await people.list(ADMIN)] == ["editor"], "a new password keeps the role"
-    assert f"Remove {ANA}?" in text_of(await browser.post("/ui/people", data={"remove": str(ana.id)}))
+    question = text_of(await browser.post("/ui/people", data={"remove": str(ana.id)}))
+    assert f"Remove {ANA}?" in question and "scheduled will still take effect. Review their changes" in question
     assert len(await people.list(ADMIN)) == 1
     await browser.post("/ui/people", data={"remove": str(ana.id), "confirmed": "yes"})
     assert await people.list(ADMIN) == []

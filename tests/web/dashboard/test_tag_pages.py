@@ -201,6 +201,9 @@ async def test_the_page_of_a_tag_offers_no_period_whose_days_have_been_merged(
     page = await campaign.get("/ui/tags/pets")
     assert figures(page)["Clicks by people"] == "14"
     assert "period=30d" not in page.text
+    reason = "daily clicks of the previous period are no longer stored"
+    assert reason in text_of(await campaign.get("/ui/tags/pets?from=2026-11-01&to=2026-11-22&why=1"))
+    assert reason not in text_of(await campaign.get("/ui/tags/pets?period=7d&why=1"))
 
 
 async def test_the_order_of_the_tags_is_in_the_url(campaign: httpx.AsyncClient, tmp_path: Path, clock: Clock) -> None:

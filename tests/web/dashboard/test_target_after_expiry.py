@@ -27,7 +27,7 @@ async def flyer(browser: httpx.AsyncClient) -> None:
 async def test_an_expired_link_keeps_its_campaign_and_says_where_it_leads(
     browser: httpx.AsyncClient, shortener: httpx.AsyncClient, clock: Clock
 ) -> None:
-    assert "target changes on Nov 25, 2026" in text_of(await browser.get("/ui"))
+    assert f"Target from Nov 25, 2026, 00:00: {VIDEO}?utm_source=flyer" in text_of(await browser.get("/ui"))
     assert "leads to example.com/event" in text_of(await browser.get("/ui/links/flyer"))
     clock.advance(days=2)
     assert (await shortener.get("/flyer")).headers["Location"] == f"{VIDEO}?utm_source=flyer"

@@ -24,7 +24,7 @@ from urlshortener.analytics.service import MAX_RANKED_LINKS
 from urlshortener.analytics.time_series import parse_zone
 from urlshortener.branding.brand import Brand, is_color
 from urlshortener.errors import InvalidParameter, NotFound
-from urlshortener.links.history import has_original_target
+from urlshortener.links.history import has_original_value
 from urlshortener.links.own_hosts import is_loopback
 from urlshortener.links.tags import MAX_TAG_LENGTH
 from urlshortener.messages import Message, plural
@@ -74,6 +74,7 @@ _TYPES = {
     "tags.js": "text/javascript",
     "style.css": "text/css",
     "health.css": "text/css",
+    "history.css": "text/css",
     "import.css": "text/css",
     "live.css": "text/css",
     "icon.svg": "image/svg+xml",
@@ -331,7 +332,7 @@ _TEMPLATES.globals |= {
     "yesterday_label": YESTERDAY,
     "calendar_periods": calendar_periods,
     "format_start_of_day": format_start_of_day,
-    "has_original_target": has_original_target,
+    "has_original_value": has_original_value,
     "was_removed_after_use": was_removed_after_use,
     "with_schedule": with_schedule,
     "readable_url": readable_url,

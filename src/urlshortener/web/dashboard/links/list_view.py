@@ -47,7 +47,7 @@ _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGN
 STATES = {
     "": Message("All links"),
     ACTIVE: Message("Active"),
-    SCHEDULED: Message("Scheduled"),
+    SCHEDULED: Message("Not active yet"),
     EXPIRED: Message("Expired"),
     DISABLED: Message("Disabled"),
     UNCLICKED: Message("Without clicks"),

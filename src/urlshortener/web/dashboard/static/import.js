@@ -1,9 +1,5 @@
 // The preview of an import. The upload form also loads this script, so it is ready when the preview appears.
 
-// htmx replaces the body, and with it the link to the styles. Without a copy in the head, the table would flicker.
-const styles = document.querySelector("body link[rel=stylesheet]");
-if (styles) document.head.append(styles.cloneNode());
-
 // Replacing UTM values or selecting all updates shows a new preview. So does choosing a column, except by keyboard:
 // each arrow key would send a request.
 let isChoosingByKeyboard = false;

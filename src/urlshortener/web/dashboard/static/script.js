@@ -60,7 +60,15 @@ async function copyFrom(button, pendingCopy) {
   setTimeout(() => { button.lastChild.textContent = button.dataset.label; }, 3000);
 }
 
+// htmx replaces the body, and with it the link to a page's own styles. Without a copy in the head, the page would
+// flicker after each action. The copy also applies to later pages, so its rules must not match anything there.
+function keepPageStyles() {
+  const link = document.querySelector("body link[rel=stylesheet]");
+  if (link && ![...document.head.children].some(({ href }) => href === link.href)) document.head.append(link.cloneNode());
+}
+
 function prepare(root) {
+  keepPageStyles();
   for (const button of root.querySelectorAll("[data-copy], [data-print], [data-scripted]")) button.hidden = false;
   for (const button of root.querySelectorAll(".links .icon[data-copy]")) button.title = button.ariaLabel;
   for (const button of root.querySelectorAll("[data-share]")) button.hidden = !navigator.share;
