@@ -37,6 +37,7 @@ def test_an_admin_blocks_a_domain_and_disables_its_links(chromium: Browser, syst
         open_menu(page, "Menu").get_by_role("link", name="Blocked domains").click()
         page.get_by_label("Domain or URL").fill("https://phishing.example/offer")
         page.keyboard.press("Enter")
+        page.get_by_role("button", name="Block only").click()
         expect(page.get_by_text("phishing.example is blocked.")).to_be_visible()
         found = Axe().run(page)
         assert found.violations_count == 0, found.generate_report()

@@ -18,7 +18,7 @@ from urlshortener.database import sqlite_search
 from urlshortener.database.base import Database
 from urlshortener.links import filter_sample, sql_lists, sql_tags
 from urlshortener.links.link import Change, ClickTotal
-from urlshortener.links.selection import LinkFilter
+from urlshortener.links.selection import SORTS, LinkFilter
 from urlshortener.links.sql_repository import SqlLinkRepository
 from urlshortener.links.tags import TagSummary
 from urlshortener.links.target_url import normalise_url
@@ -36,6 +36,34 @@ async def test_pages_contain_every_link_once_newest_first_without_deleted_links(
         seen += page.links
     expected = sorted((new for new in drafts if new.code != "code-7"), key=lambda new: (new.created_at, new.id))
     assert [link.code for link in seen] == [new.code for new in reversed(expected)]
+
+
+@pytest.mark.parametrize(
+    ("selection", "expected"),
+    [
+        (LinkFilter(scheduled_search=""), {"ant", "bee"}),
+        (LinkFilter(scheduled_search="VIDEO"), {"ant"}),
+        (LinkFilter(scheduled_search="video fair"), {"ant"}),
+        (LinkFilter(scheduled_search="fair"), {"ant", "bee"}),
+        (LinkFilter(scheduled_search="v_deo"), set()),
+        (LinkFilter(scheduled_search="a/b"), {"bee"}),
+        (LinkFilter(scheduled_search="fair", tag="sale"), {"bee"}),
+    ],
+)
+async def test_a_search_of_scheduled_targets_covers_both_urls(
+    store: SqlLinkRepository, selection: LinkFilter, expected: set[str]
+) -> None:
+    fair, video = "https://example.com/fair", "https://example.com/video"
+    new = [
+        draft("ant", fair, expires_at=later(60), expired_url=video),
+        draft("bee", fair, expires_at=later(60), expired_url="https://example.com/?to=a%2Fb", tags=("sale",)),
+        draft("cat", video, expires_at=later(60)),
+        draft("dog", fair, expired_url=video),
+    ]
+    await store.add_many(new)
+    for sort in SORTS:
+        assert {link.code for link in (await store.page(9, None, selection, sort=sort)).links} == expected
+    assert await store.count(selection, 9) == await store.count(selection, None) == len(expected)
 
 
 def _scan_for_every_term(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -38,7 +38,7 @@ class LinkChange:
         return None
 
     @property
-    def replaced_expired_url(self) -> str | None:
+    def superseded_url(self) -> str | None:
         """The target after expiry, if visitors were being sent to it and the change replaced it with a new target."""
         (end, new_end), (url, new_url), (_, target) = (
             self.fields.get(name, (None, None)) for name in (*EXPIRY_FIELDS, "target")
@@ -49,7 +49,7 @@ class LinkChange:
     @property
     def effective_fields(self) -> Mapping[str, tuple[Any, Any]]:
         """Like `fields`, but replacing a target after expiry that was in use counts as a plain change of target."""
-        if not (url := self.replaced_expired_url):
+        if not (url := self.superseded_url):
             return self.fields
         others = {name: values for name, values in self.fields.items() if name not in EXPIRY_FIELDS}
         return others | {"target": (url, self.fields["target"][1])}

@@ -40,8 +40,9 @@ def plan_reversal(change: LinkChange, link: Link, history: LinkHistory | None, n
     Without it, no URL is restored.
     """
     values = values_to_restore(change, link, history)
-    sources = {"target": "expired_url" if change.replaced_expired_url else "target", "expired_url": "expired_url"}
-    manual = {name for name in URL_FIELDS & values.keys() if not _is_old_url_trusted(change, sources[name], history)}
+    manual = {name for name in URL_FIELDS if name in values and not _is_old_url_trusted(change, name, history)}
+    if change.superseded_url:  # different people may have set this URL and the date on which it took effect
+        manual |= values.keys() & {"target"}
     manual |= find_invalid_fields(values, link, now)
     possible = {name: value for name, value in values.items() if name not in manual}
     return Reversal(Change(**possible), frozenset(manual), is_undone(change, link, history))

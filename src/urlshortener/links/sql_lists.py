@@ -101,6 +101,8 @@ class SqlLinkLists:
     async def _list(self, query: ListQuery) -> _Found:
         if query.can_use_tag_index_order and query.filter.needs_only_link_tags:
             return _Found(await self._read_in_order(query, []))
+        if query.filter.selection.scheduled_search is not None:
+            return await self._sort_scheduled(query)
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
             return await self._search(query)
@@ -108,6 +110,13 @@ class SqlLinkLists:
             return _Found(await self._read_in_order(query, [query.filter.without_indexes()]))
         is_fast = query.sort == CREATED and not has_filter
         return _Found(await self._read_in_order(query, query.filter.all(), is_fast=is_fast))
+
+    async def _sort_scheduled(self, query: ListQuery) -> _Found:
+        """Check and sort all links with a target after expiry. They are usually few, and may all be old."""
+        with_total, sample = query.is_sorted and not query.after, FilterSample(query.filter, matching_share=0)
+        conditions = query.filter.all(checked=query.filter.terms)
+        rows = await self._read(_select_page(query, conditions, sample, with_total=with_total), self._database.scan)
+        return _Found(rows, rows[0].total if rows and with_total else None)
 
     async def _search(self, query: ListQuery) -> _Found:
         """Read a page for which no index has both the filter and the order.

@@ -28,7 +28,17 @@ from urlshortener.database.schema import (
 from urlshortener.database.search import TRIGRAM_LENGTH, Expansions, LinkSearch, SearchScope
 from urlshortener.link_key import is_link_key
 from urlshortener.links.link import PURGED_TARGET
-from urlshortener.links.selection import ACTIVE, ALL, DELETED, DISABLED, EXPIRED, SCHEDULED, UNCLICKED, LinkFilter
+from urlshortener.links.selection import (
+    ACTIVE,
+    ALL,
+    DELETED,
+    DISABLED,
+    EXPIRED,
+    SCHEDULED,
+    UNCLICKED,
+    LinkFilter,
+    search_words,
+)
 from urlshortener.links.target_url import escaped_spellings
 from urlshortener.principal import FIRST_SPACE, KEY_NAME_PREFIX
 
@@ -278,7 +288,15 @@ class FilterConditions:
             conditions.append(links.c.created_by == selection.created_by)
         if selection.target is not None:
             conditions.append(links.c.target == selection.target)
-        return [*conditions, *self._codes(links.c.code)]
+        return [*conditions, *self._codes(links.c.code), *self._scheduled_search()]
+
+    def _scheduled_search(self) -> Conditions:
+        text = self.selection.scheduled_search
+        if text is None:
+            return []
+        words = filter(None, search_words(text))
+        has_words = (or_(_is_in_expired_url(word), _has_text(self.database.search, word)) for word in words)
+        return [_HAS_EXPIRED_URL, without_index(and_(links.c.expires_at.is_not(None), *has_words))]
 
     def _codes(self, column: ColumnElement[str]) -> Conditions:
         codes = self.selection.codes
@@ -322,6 +340,10 @@ def _recheck_text(search: LinkSearch, text: str) -> ColumnElement[bool]:
     is_in_target = and_(links.c.target.contains(text, autoescape=True), _HAS_SHORT_TARGET)
     is_in_column = (column.contains(text, autoescape=True) for column in (_TAGS, links.c.title))
     return without_index(or_(*is_in_column, is_in_target, _has_text(search, text)))
+
+
+def _is_in_expired_url(text: str) -> ColumnElement[bool]:
+    return or_(*(links.c.expired_url.icontains(each, autoescape=True) for each in (text, *escaped_spellings(text))))
 
 
 def _as_in_tag(text: str) -> str:

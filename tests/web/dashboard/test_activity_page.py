@@ -277,7 +277,7 @@ async def test_a_page_has_fewer_changes_if_they_are_long(browser: httpx.AsyncCli
         await links.service.update(INTRUDER, "cat", Change(f"https://evil.example/{number}{'x' * 300}"), NO_HOSTS)
     first = await browser.get("/ui/activity?name=ci")
     second = await browser.get(follow(first, "Earlier changes"))
-    assert [text_of(page).count("changed the target") for page in (first, second)] == [9, 3]
+    assert [text_of(page).count("changed the target") for page in (first, second)] == [7, 5]
 
 
 async def test_earlier_changes_are_on_the_next_page(browser: httpx.AsyncClient) -> None:

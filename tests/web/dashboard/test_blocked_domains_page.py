@@ -285,7 +285,7 @@ async def test_disabling_is_not_offered_without_links(browser: httpx.AsyncClient
 async def test_the_button_for_the_parent_domain_counts_its_links(browser: httpx.AsyncClient) -> None:
     for host in ("login", "cdn"):
         await shorten(browser, f"https://{host}.evil.example/")
-    page = await submit(browser, domain="https://login.evil.example/x")
+    page = await submit(browser, domain="https://login.evil.example/")
     assert re.search(r'class="button[^>]*>Block evil.example and all its subdomains \(2 links\)…</a>', page.text)
 
 
@@ -294,15 +294,30 @@ async def test_the_button_for_the_parent_domain_counts_its_links(browser: httpx.
     [
         (" Evil.Example. ", "evil.example"),
         ("*.evil.example", "evil.example"),
-        ("http://www.evil.example:8080/login?next=https://good.example/", "www.evil.example"),
-        ("shop.evil.example/cart?next=https://good.example/", "shop.evil.example"),
+        ("http://www.evil.example:8080/", "www.evil.example"),
         ("bücher.example", "xn--bcher-kva.example"),
         ("203.0.113.9", "203.0.113.9"),
-        ("http://203.0.113.9/12345", "203.0.113.9"),
     ],
 )
 async def test_a_domain_can_be_entered_as_a_url(browser: httpx.AsyncClient, typed: str, domain: str) -> None:
     assert listed(await submit(browser, domain=typed)) == [domain]
+
+
+@pytest.mark.parametrize(
+    ("typed", "domain"),
+    [
+        ("http://www.evil.example:8080/login?next=https://good.example/", "www.evil.example"),
+        ("shop.evil.example/cart?next=https://good.example/", "shop.evil.example"),
+        ("http://203.0.113.9/12345", "203.0.113.9"),
+    ],
+)
+async def test_the_url_of_a_page_needs_a_confirmation_to_block_its_whole_domain(
+    browser: httpx.AsyncClient, typed: str, domain: str
+) -> None:
+    question = await submit(browser, domain=typed)
+    assert listed(question) == [] and "All pages of the domain will be blocked." in text_of(question)
+    assert f'name="domain" value="{domain}"' in question.text
+    assert listed(await submit(browser, domain=domain)) == [domain]
 
 
 @pytest.mark.parametrize(

@@ -165,7 +165,7 @@ async def test_long_changes_are_spread_over_more_pages(browser: httpx.AsyncClien
     pages = [await browser.get(HISTORY)]
     while "Earlier changes" in pages[-1].text:
         pages.append(await browser.get(follow(pages[-1], "Earlier changes")))
-    assert [re.findall(r"to “(\d)”", page.text) for page in pages] == [[*"987"], [*"654"], [*"321"], ["0"]]
+    assert [re.findall(r"to “(\d)”", page.text) for page in pages] == [[*"98"], [*"76"], [*"54"], [*"32"], [*"10"]]
 
 
 @pytest.mark.parametrize("path", ["/ui/links/cat?tab=history", "/ui/activity?name=admin"])

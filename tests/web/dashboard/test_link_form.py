@@ -122,11 +122,21 @@ async def test_the_error_about_a_time_without_a_date_is_visible(browser: httpx.A
     assert re.search(r"<details open>\s*<summary>Title, tags, expiry", page.text)
 
 
+async def test_a_new_link_can_have_a_start_date(browser: httpx.AsyncClient, shortener: httpx.AsyncClient) -> None:
+    refused = await shorten(
+        browser, "https://example.com/", code="cat", starts_at="2030-01-02", expires_at="2030-01-01"
+    )
+    assert 'value="2030-01-02"' in refused.text and 'aria-invalid="true"' in refused.text
+    created = await shorten(browser, "https://example.com/", code="cat", starts_at="2030-01-02")
+    assert "not active yet (starts Jan 2, 2030)" in text_of(await browser.get(created.headers["Location"]))
+    assert (await shortener.get("/cat")).status_code == 404
+
+
 async def test_one_checkbox_removes_the_start_and_the_end(browser: httpx.AsyncClient, links: Links) -> None:
     await shorten(browser, "https://example.com/", code="cat")
     await save(browser, "cat", starts_at="2030-01-01", starts_at_time="10:00", expires_at="2030-01-15")
     text = text_of(await browser.get("/ui/links/cat?tab=history"))
-    assert "not active yet starts Jan 1, 2030" in text and "set the expiry date to Jan 15, 2030" in text
+    assert "not active yet (starts Jan 1, 2030)" in text and "set the expiry date to Jan 15, 2030" in text
     await save(browser, "cat", remove_dates="on", starts_at_time="")
     link = await links.service.get(ADMIN, "cat")
     assert (link.starts_at, link.expires_at) == (None, None)

@@ -249,7 +249,7 @@ async def test_tables_can_be_downloaded(browser: httpx.AsyncClient, stats: Sqlit
     clock.advance(minutes=8)
     hours = (await browser.get("/ui/links/cat?period=today&csv=clicks")).text.splitlines()
     assert (hours[0], hours[10]) == ("\ufeffhour,clicks,previous_clicks,note", "2026-11-23 09:00,0,0,")
-    note = "Partial: counted up to 10:08 UTC. The previous period is counted up to 10:15 (UTC)."
+    note = "Partial: counted up to 10:08 (UTC). The previous period is counted up to 10:15 (UTC)."
     assert hours[11] == f"2026-11-23 10:00,3,0,{note}"
     assert (await browser.get("/ui/links/cat?csv=colour")).status_code == 404
     assert (await browser.get("/ui/links/unknown?csv=clicks")).status_code == 404

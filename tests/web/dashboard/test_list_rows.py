@@ -103,7 +103,7 @@ async def test_an_expired_link_shows_where_it_leads_now(browser: httpx.AsyncClie
     expires_at = (clock.at + timedelta(days=1)).date().isoformat()
     await shorten(browser, "https://example.com/", expires_at=expires_at, expired_url="example.com/over")
     clock.at += timedelta(days=3)
-    assert '<span class="target" title="https://example.com/over">' in (await browser.get("/ui")).text
+    assert '<span class="target" title="example.com/over">' in (await browser.get("/ui")).text
 
 
 async def test_the_source_is_shown_first_after_it_has_been_edited(browser: httpx.AsyncClient) -> None:

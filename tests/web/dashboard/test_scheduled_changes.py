@@ -1,5 +1,6 @@
 """How the history, "Activity", the list and the settings show a scheduled change of target."""
 
+import re
 from datetime import UTC, datetime
 from typing import Any
 
@@ -7,7 +8,7 @@ import httpx
 import pytest
 
 from tests.web.conftest import Clock, Links
-from tests.web.dashboard.pages import change, follow, save, settings_form, shorten, text_of
+from tests.web.dashboard.pages import change, follow, found, hidden_fields, save, settings_form, shorten, text_of
 from tests.web.dashboard.undo import INTRUDER
 from urlshortener.links.history import LinkChange
 from urlshortener.links.link import Change
@@ -213,16 +214,70 @@ async def test_undoing_a_new_target_restores_the_one_that_was_in_use(
     assert f"After: {PHOTOS} undone" in text_of(await browser.get(HISTORY))
 
 
-@pytest.mark.parametrize(("scheduled_by", "expected"), [(ADMIN, VIDEO), (INTRUDER, PHOTOS)])
-async def test_activity_restores_the_target_that_was_in_use_only_if_somebody_else_had_set_it(
-    browser: httpx.AsyncClient, links: Links, clock: Clock, scheduled_by: Principal, expected: str
+@pytest.mark.usefixtures("switched")
+async def test_activity_restores_a_target_that_was_in_use_only_after_a_review(
+    browser: httpx.AsyncClient, links: Links
 ) -> None:
-    await update(links, {"expires_at": TOMORROW, "expired_url": VIDEO}, by=scheduled_by)
-    clock.advance(days=2)
     await update(links, {"target": PHOTOS, "expires_at": None, "expired_url": None}, by=INTRUDER)
     await browser.post("/ui/activity", data={"undo": "fair", "version": "3"})
     link = await links.service.get(ADMIN, "fair")
-    assert (link.target, link.expired_url) == (expected, None)
+    assert (link.target, link.expired_url) == (PHOTOS, None)
+    assert "restore=3" in follow(await browser.get("/ui/activity"), f"Review and restore {VIDEO}")
+
+
+@pytest.mark.usefixtures("switched")
+async def test_a_reverted_target_is_not_suggested_as_the_previous_one(browser: httpx.AsyncClient, links: Links) -> None:
+    await update(links, {"target": PHOTOS, "expires_at": None, "expired_url": None}, by=INTRUDER)
+    await update(links, {"target": TICKETS})
+    assert PHOTOS not in (await change(browser, action="set_target", code="fair")).text
+
+
+@pytest.mark.parametrize(
+    ("of_second", "typed", "expected"),
+    [
+        ({}, TICKETS, ("2027-03-01", VIDEO)),  # "Change target" is filled in with this URL
+        ({}, PHOTOS, ("2027-03-01", PHOTOS)),
+        ({"expires_at": APRIL}, TICKETS, ("", TICKETS)),
+        ({"expired_url": PHOTOS}, "", ("", "")),
+    ],
+)
+async def test_the_form_for_many_links_is_filled_in_with_the_change_that_they_share(
+    browser: httpx.AsyncClient, links: Links, of_second: dict[str, Any], typed: str, expected: tuple[str, str]
+) -> None:
+    await shorten(browser, f"{TICKETS}?utm_source=mail", code="mail")
+    await update(links, SCHEDULED)
+    await update(links, {"expires_at": MARCH, "expired_url": f"{VIDEO}?utm_source=mail"}, of_second, code="mail")
+    text = text_of(await change(browser, action="set_target", code=["fair", "mail"]))
+    assert "Edit the scheduled change…" in text and DETAILS in text
+    page = await change(browser, action="schedule", code=["fair", "mail"], new_target=typed)
+    assert tuple(re.findall(r'name="(?:switch_at|expired_url)"[^>]* value="([^"]*)"', page.text)) == expected
+    assert DETAILS in text_of(page)
+
+
+@pytest.mark.usefixtures("switched")
+@pytest.mark.parametrize("text", ["video", "example.com/video"])
+async def test_a_search_leads_to_the_links_with_such_a_scheduled_target(
+    browser: httpx.AsyncClient, links: Links, text: str
+) -> None:
+    for code in ("later", "other"):
+        await shorten(browser, TICKETS, code=code)
+    await update(links, SCHEDULED, code="later")
+    await update(links, {**SCHEDULED, "expired_url": PHOTOS}, code="other")
+    if "/" in text:  # then it is also offered above other results
+        await shorten(browser, VIDEO, code="direct")
+    url = follow(await browser.get("/ui", params={"q": text}), "Search scheduled targets")
+    question = await change(browser, url.replace("/ui", "/ui/change", 1), action="disable", all="yes")
+    assert f"Search: {text} State: With a scheduled target" in text_of(question)
+    await change(browser, url.replace("/ui", "/ui/change", 1), **hidden_fields(question))
+    assert {*await found(browser, state="disabled")} == {"fair", "later"}
+    assert {*await found(browser, state="scheduled_target")} == {"fair", "later", "other"}
+
+
+async def test_removing_a_scheduled_change_is_confirmed(browser: httpx.AsyncClient, links: Links) -> None:
+    await update(links, SCHEDULED)
+    form = hidden_fields(await browser.get("/ui/schedule/fair")) | {"remove": "yes"}
+    page = await browser.get((await browser.post("/ui/schedule/fair", data=form)).headers["Location"])
+    assert "The scheduled change has been removed." in text_of(page)
 
 
 @pytest.mark.parametrize("path", [HISTORY, "/ui/activity"])

@@ -1,7 +1,7 @@
 """The page on which admins block domains, so that no new link can lead to them."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
@@ -32,6 +32,7 @@ from urlshortener.web.dashboard.links.list_view import code_or_text
 from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
+_PATH = re.compile(r"[^:/]/[^/\s]")
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
 _MAX_CHECKED_DOMAINS = 3  # each needs up to three searches
@@ -104,12 +105,17 @@ class BlockedDomainsPage:
             await self._store.reload()
             codes = [code for code in await self._find_disabled_during_block(principal, domain) if code in shown]
             return await self._changes.enable_links(request, principal, domain, codes)
+        return await self._block(request, principal, form)
+
+    async def _block(self, request: Request, principal: Principal, form: Mapping[str, str]) -> Response:
         typed = form.get("domain", "")
         try:
             if link := await self._find_link(request, principal, typed):
                 self._current_domain(link)  # validate here, so that an error keeps the typed text
                 return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'link': link.code})}")  # asks before blocking
             domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
+            if _PATH.search(typed):  # the user may expect that only this page is blocked
+                return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")  # asks before blocking
             await self._store.block(principal, domain)
         except InvalidRequest as error:
             return await self._page(request, principal, typed=typed, error=error)

@@ -23,7 +23,7 @@ from urlshortener.web.dashboard.scheduled_changes import Schedule
 from urlshortener.web.translation import local_end, local_time, translate, translate_to_html
 
 _MAX_LENGTH = 200  # of a value
-_MAX_LENGTH_OF_PAGE = 4_000  # of all values
+_MAX_LENGTH_OF_PAGE = 3_000  # of all values
 _MAX_COMMON_LENGTH = 120  # if two long URLs have a longer common prefix, it is shortened to about this length
 _CONTEXT_LENGTH = 20  # the part of this prefix that is shown before the difference
 _URL = Markup('<span class="changed-url">{}</span>')  # on a line of its own

@@ -83,6 +83,6 @@ def _graph_rows(clicks: Clicks, zone: tzinfo) -> Sequence[dict[str, object]]:
 
 
 def _partial_note(clicks: Clicks, zone: tzinfo) -> str:
-    """Say how far each period is counted. The previous one ends with a full 15-minute bucket, as on the page."""
-    note = f"Partial: counted up to {clicks.read_at.astimezone(zone):%H:%M %Z}."
+    """Say how far each period is counted. For the previous one, the time is rounded up to a quarter hour."""
+    note = f"Partial: counted up to {clicks.read_at.astimezone(zone):%H:%M} ({zone})."
     return f"{note} The previous period is counted up to {clicks.cutoff or '24:00'} ({clicks.zone})."

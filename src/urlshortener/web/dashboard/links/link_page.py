@@ -222,7 +222,7 @@ class LinkPages:
             "restored_fields": () if error else edited_settings(form),
             "has_past_end": has_past_end(form, self._now()),
             "is_saved": "saved" in request.query_params,
-            "was_submitted": request.query_params.get("saved") == "1",  # this form, not the one for a scheduled change
+            "were_settings_saved": request.query_params.get("saved") == "1",  # as opposed to a scheduled change
             "has_space": "space" in request.query_params,
             "parameters": PARAMETERS,
             "examples": forwarding_examples(link),

@@ -43,6 +43,10 @@ _MAX_SEARCH_LENGTH = 200
 _MAX_COMMON_TAGS = 15
 _YEARS = range(1970, 3000)
 _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGNORECASE)
+_HOST_AND_PATH = re.compile(r"(?:https?://)?[^\s/]+\.[^\s/]+/\S", re.IGNORECASE)
+
+WITH_SCHEDULED_TARGET = "scheduled_target"
+"""A state that only the pages have. It includes changes that have taken effect, and a search also covers their URLs."""
 
 STATES = {
     "": Message("All links"),
@@ -50,6 +54,7 @@ STATES = {
     SCHEDULED: Message("Not active yet"),
     EXPIRED: Message("Expired"),
     DISABLED: Message("Disabled"),
+    WITH_SCHEDULED_TARGET: Message("With a scheduled target"),
     UNCLICKED: Message("Without clicks"),
     DELETED: Message("Deleted"),
 }
@@ -137,6 +142,11 @@ class ListView:
             return ""
 
     @property
+    def is_search_for_url(self) -> bool:
+        """Whether the search text looks like a host name with a path."""
+        return bool(_HOST_AND_PATH.match(self.q))
+
+    @property
     def days(self) -> int:
         """How many days of clicks are shown, including today."""
         return 7 if self.period == "7d" else 30
@@ -163,7 +173,7 @@ class ListView:
         if self.during:
             first, after_last = self.during.first, self.during.last + timedelta.resolution
             start, end = max(start or first, first), min(end or after_last, after_last)
-        return LinkFilter(
+        selection = LinkFilter(
             text=text,
             by_words=bool(text),
             tag=self.tag or None,
@@ -175,6 +185,9 @@ class ListView:
             created_after=start,
             created_before=end,
         )
+        if self.state == WITH_SCHEDULED_TARGET:
+            return dataclasses.replace(selection, state=None, text="", by_words=False, scheduled_search=text)
+        return selection
 
     @property
     def effective_sort(self) -> str:

@@ -1,7 +1,7 @@
 """The page that schedules a change of target for one link."""
 
 from collections.abc import Callable, Mapping
-from datetime import datetime, tzinfo
+from datetime import datetime
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -12,10 +12,13 @@ from urlshortener.links.service import LinkService
 from urlshortener.links.url_parameters import raw_utm_parameters
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
-from urlshortener.web.dashboard.date_fields import time_fields
 from urlshortener.web.dashboard.forms import read_form
-from urlshortener.web.dashboard.link_form import expired_url_fields, with_campaign
-from urlshortener.web.dashboard.links.schedule_form import SWITCH_AT, read_url_and_time, schedule_errors
+from urlshortener.web.dashboard.link_form import with_campaign
+from urlshortener.web.dashboard.links.schedule_form import (
+    read_url_and_time,
+    schedule_errors,
+    schedule_fields,
+)
 from urlshortener.web.dashboard.render import link_url, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
@@ -31,7 +34,7 @@ class SchedulePage:
     async def show(self, request: Request, principal: Principal) -> Response:
         """Show the form. If a change is already scheduled, it is filled in."""
         link = await self._links.get(principal, request.path_params["code"])
-        return await self._render(request, link, _form_of(link, reader_zone(request), self._now()))
+        return await self._render(request, link, schedule_fields(link, reader_zone(request), self._now()))
 
     async def submit(self, request: Request, principal: Principal) -> Response:
         """Schedule the change, or remove it if the form has the field `remove`."""
@@ -55,7 +58,7 @@ class SchedulePage:
             shown_state=_state_of(link, now),
             has_campaign=bool(raw_utm_parameters(link.target_at(now))),
             blocked_domains=self._links.blocked_domains_of(link),
-            form={**dict.fromkeys(_form_of(link, zone, now), ""), **form},
+            form={**dict.fromkeys(schedule_fields(link, zone, now), ""), **form},
             errors=schedule_errors(error),
             zone=zone,
             now=now,
@@ -65,15 +68,6 @@ class SchedulePage:
 def _state_of(link: Link, now: datetime) -> str:
     """Return a text that changes whenever the link is edited, and when it expires."""
     return f"{link.version},{link.has_expired(now):d}"
-
-
-def _form_of(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]:
-    is_scheduled = link.has_scheduled_target(now)
-    return {
-        **expired_url_fields(link.target, link.expired_url if is_scheduled else None),
-        **time_fields(SWITCH_AT, link.expires_at if is_scheduled else None, zone),
-        "zone": str(zone),
-    }
 
 
 def _read_change(form: Mapping[str, str], link: Link, now: datetime) -> Change:

@@ -87,13 +87,14 @@ async def show_target_form(
         total=total,
         has_other_pages=can_extend,
         has_uninspected_links=total > len(inspected),
-        new_target=form.get("new_target", _shared_address(links) if can_suggest else ""),
+        new_target=form.get("new_target", shared_address(links) if can_suggest else ""),
         keep_parameters=bool(form.get("keep_parameters")),
         only_host=bool(form.get("only_host")),
         loses_paths=any(_has_path(link.target) and not _has_path(new) for link, new in changes if is_http(new)),
         previews={link.code: describe_url_change(link.target, new) for link, new in changes[:LINKS_ON_A_PAGE]},
         removed=sorted({part for link, new in changes for part in removed_parts(link.target, new)}),
         has_inactive_links=any(not link.enabled or link.has_expired(now) for link in inspected),
+        are_all_scheduled=all(link.has_scheduled_target(now) for link in inspected),
         now=now,
         is_suggested="suggested_target" in form,
         is_first_view="new_target" not in form,
@@ -136,7 +137,7 @@ def _has_path(url: str) -> bool:
     return is_http(url) and urlsplit(url).path != "/"
 
 
-def _shared_address(links: Sequence[Link]) -> str:
+def shared_address(links: Sequence[Link]) -> str:
     """Return the target without UTM parameters if it is the same for all links, or else an empty string."""
     urls = {replace_parameters(link.target, raw_utm_parameters(link.target), ()) for link in links}
     return urls.pop() if len(urls) == 1 else ""
@@ -159,7 +160,7 @@ async def _find_previous_target(service: LinkService, principal: Principal, link
 
 def _previous_target(history: LinkHistory) -> str:
     """Return the previous target. The result is empty if there is none, or if it was reverted and may be harmful."""
-    changes = [change.effective_fields["target"] for change in history.changes if "target" in change.fields]
+    changes = [change.fields["target"] for change in history.changes if "target" in change.fields]
     if not changes:
         return ""
     (previous, current), *earlier = changes
