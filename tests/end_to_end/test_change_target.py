@@ -88,7 +88,7 @@ def test_a_change_of_target_is_scheduled_and_removed(chromium: Browser, system: 
         expect(scheduled).to_be_visible()
         page.get_by_role("link", name="Edit the scheduled change").click()
         page.get_by_role("button", name="Remove the scheduled change").click()
-        expect(page.get_by_text("Saved.")).to_be_visible()
+        expect(page.get_by_text("The scheduled change has been removed.")).to_be_visible()
         expect(scheduled).to_be_hidden()
 
 
@@ -166,7 +166,7 @@ def test_a_campaign_that_is_used_again_also_applies_after_expiry(chromium: Brows
         page.get_by_label("Short link", exact=True).fill("used-again")
         page.get_by_text("Campaign (UTM)").click()
         page.get_by_role("button", name="fair", exact=True).click()
-        page.get_by_text("Title, tags, expiry").click()
+        page.get_by_text("Title, tags, dates").click()
         page.locator("#expired_url").fill("example.com/video")
         page.get_by_role("button", name="Shorten").first.click()
         expect(page.get_by_role("region", name="New link")).to_be_visible()

@@ -93,7 +93,7 @@ def test_a_person_finds_out_where_clicks_come_from(chromium: Browser, system: Sy
 def test_a_person_finds_the_links_of_a_campaign_and_shares_the_list(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
-        page.get_by_text("Title, tags, expiry").click()
+        page.get_by_text("Title, tags, dates").click()
         page.get_by_label("Tags").fill("Spring sale")
         code = shorten(page)
         shorten(page)
@@ -371,7 +371,7 @@ def test_every_page_is_accessible_and_fits_the_width_of_the_window(
         sign_in(page, system)
         check_accessibility(page)
         page.get_by_label("Shorten a link").fill(TARGET)
-        page.get_by_text("Title, tags, expiry").click()
+        page.get_by_text("Title, tags, dates").click()
         page.get_by_label("Tags").fill("a tag, " + "a-long-tag-" * 5)
         code = shorten(page)
         click(system, code)

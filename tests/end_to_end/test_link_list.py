@@ -342,7 +342,7 @@ def test_closing_the_last_section_of_the_form_keeps_the_focus_on_a_phone(chromiu
     with new_page(chromium, **LOOKS["narrow and dark"]) as page:
         sign_in(page, system)
         page.locator("#url").fill("https://example.com/")
-        first, last = page.get_by_text("Title, tags, expiry"), page.get_by_text("Pass on parameters and subpages")
+        first, last = page.get_by_text("Title, tags, dates"), page.get_by_text("Pass on parameters and subpages")
         for summary in (first, last, first, last):
             summary.press("Enter")
         expect(page.locator(".shorten [open]")).to_have_count(0)

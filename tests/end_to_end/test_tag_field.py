@@ -101,7 +101,7 @@ def test_a_tag_has_the_same_colour_in_the_field_and_in_the_heading(chromium: Bro
 def test_the_tag_of_the_campaign_is_shown_and_can_be_removed(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
-        for summary in ("Title, tags, expiry", "Campaign (UTM)"):
+        for summary in ("Title, tags, dates", "Campaign (UTM)"):
             page.get_by_text(summary).click()
         page.get_by_label("Campaign source").fill("Poster")
         page.get_by_label("Campaign name").fill("Spring, Sale")
@@ -117,7 +117,7 @@ def test_the_tag_of_the_campaign_is_shown_and_can_be_removed(chromium: Browser, 
 def test_tags_are_kept_after_an_error(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
-        page.get_by_text("Title, tags, expiry").click()
+        page.get_by_text("Title, tags, dates").click()
         page.get_by_label("Tags", exact=True).fill("confirmed, typed")
         page.get_by_role("button", name="Shorten").last.click()
         expect(page.get_by_label("Shorten a link")).to_have_attribute("aria-invalid", "true")
@@ -170,7 +170,7 @@ def test_after_going_back_the_visible_tag_of_the_campaign_is_saved(chromium: Bro
         page.get_by_label("Tag the link with the campaign").uncheck()
         page.goto(f"{pages_of(system)}/ui/tags")
         page.go_back()
-        page.get_by_text("Title, tags, expiry").click()
+        page.get_by_text("Title, tags, dates").click()
         expect(tag_buttons(page)).to_have_text(["autumn"])
         page.get_by_role("button", name="Shorten").last.click()
         assert saved_tags(system, page.get_by_label("New link").locator(".unbroken").inner_text()) == ["autumn"]
@@ -186,7 +186,7 @@ def test_the_form_shows_the_new_name_of_a_renamed_campaign_tag(chromium: Browser
         page.locator("main:has-text('Rename the tag') form button").click()
         expect(page.get_by_text("Renamed the tag on")).to_be_visible()
         page.goto(f"{pages_of(system)}/ui")
-        for section in ("Title, tags, expiry", "Campaign (UTM)"):
+        for section in ("Title, tags, dates", "Campaign (UTM)"):
             page.get_by_text(section).click()
         page.get_by_label("Campaign name").fill("Fall")
         note = page.get_by_text("This link will be tagged “harvest”")

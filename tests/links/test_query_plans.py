@@ -187,8 +187,8 @@ async def test_every_statement_uses_an_index(database: RecordingDatabase) -> Non
         (LinkFilter(state="disabled"), "links_disabled"),
         (LinkFilter(state="expired"), "links_with_end"),
         (LinkFilter(state="scheduled"), "links_with_start"),
-        (LinkFilter(scheduled_search=""), r"(?s)^(?!.*links_created).*links_expired_url"),
-        (LinkFilter(scheduled_search="video"), r"(?s)^(?!.*links_created).*links_expired_url"),
+        (LinkFilter(expired_url_search=""), r"(?s)^(?!.*links_created).*links_expired_url"),
+        (LinkFilter(expired_url_search="video"), r"(?s)^(?!.*links_created).*links_expired_url"),
     ):
         await store.page(100, selection=replace(selection, space=FIRST_SPACE))
         assert re.search(index, await database.plan(-1)), selection

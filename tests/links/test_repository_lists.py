@@ -41,13 +41,13 @@ async def test_pages_contain_every_link_once_newest_first_without_deleted_links(
 @pytest.mark.parametrize(
     ("selection", "expected"),
     [
-        (LinkFilter(scheduled_search=""), {"ant", "bee"}),
-        (LinkFilter(scheduled_search="VIDEO"), {"ant"}),
-        (LinkFilter(scheduled_search="video fair"), {"ant"}),
-        (LinkFilter(scheduled_search="fair"), {"ant", "bee"}),
-        (LinkFilter(scheduled_search="v_deo"), set()),
-        (LinkFilter(scheduled_search="a/b"), {"bee"}),
-        (LinkFilter(scheduled_search="fair", tag="sale"), {"bee"}),
+        (LinkFilter(expired_url_search=""), {"ant", "bee"}),
+        (LinkFilter(expired_url_search="VIDEO"), {"ant"}),
+        (LinkFilter(expired_url_search="video fair"), {"ant"}),
+        (LinkFilter(expired_url_search="fair"), {"ant", "bee"}),
+        (LinkFilter(expired_url_search="v_deo"), set()),
+        (LinkFilter(expired_url_search="a/b"), {"bee"}),
+        (LinkFilter(expired_url_search="fair", tag="sale"), {"bee"}),
     ],
 )
 async def test_a_search_of_scheduled_targets_covers_both_urls(

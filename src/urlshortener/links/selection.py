@@ -38,10 +38,10 @@ class LinkFilter:
     space: str | None = None  # None: all spaces. LinkService always sets the principal's space
     codes: tuple[str, ...] | None = None  # only links with one of these codes
     by_words: bool = False  # the words of the text may be in any order and field; see `search_words`
-    scheduled_search: str | None = None
+    expired_url_search: str | None = None
     """Only links with `expires_at` and `expired_url`. Each word must be in that URL, or in a field that `text` covers.
 
-    The search index lacks that URL, so all links that have one are checked.
+    An empty text selects all such links. The search index lacks that URL, so every link that has one is checked.
     """
 
     @property

@@ -101,8 +101,8 @@ class SqlLinkLists:
     async def _list(self, query: ListQuery) -> _Found:
         if query.can_use_tag_index_order and query.filter.needs_only_link_tags:
             return _Found(await self._read_in_order(query, []))
-        if query.filter.selection.scheduled_search is not None:
-            return await self._sort_scheduled(query)
+        if query.filter.selection.expired_url_search is not None:
+            return await self._list_with_expired_url(query)
         has_filter = replace(query.filter.selection, space=None) != ALL
         if query.filter.terms or (has_filter and query.sort != CREATED):
             return await self._search(query)
@@ -111,7 +111,7 @@ class SqlLinkLists:
         is_fast = query.sort == CREATED and not has_filter
         return _Found(await self._read_in_order(query, query.filter.all(), is_fast=is_fast))
 
-    async def _sort_scheduled(self, query: ListQuery) -> _Found:
+    async def _list_with_expired_url(self, query: ListQuery) -> _Found:
         """Check and sort all links with a target after expiry. They are usually few, and may all be old."""
         with_total, sample = query.is_sorted and not query.after, FilterSample(query.filter, matching_share=0)
         conditions = query.filter.all(checked=query.filter.terms)

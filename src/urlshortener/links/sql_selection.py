@@ -288,14 +288,14 @@ class FilterConditions:
             conditions.append(links.c.created_by == selection.created_by)
         if selection.target is not None:
             conditions.append(links.c.target == selection.target)
-        return [*conditions, *self._codes(links.c.code), *self._scheduled_search()]
+        return [*conditions, *self._codes(links.c.code), *self._expired_url_search()]
 
-    def _scheduled_search(self) -> Conditions:
-        text = self.selection.scheduled_search
+    def _expired_url_search(self) -> Conditions:
+        text = self.selection.expired_url_search
         if text is None:
             return []
         words = filter(None, search_words(text))
-        has_words = (or_(_is_in_expired_url(word), _has_text(self.database.search, word)) for word in words)
+        has_words = (or_(_expired_url_contains(word), _has_text(self.database.search, word)) for word in words)
         return [_HAS_EXPIRED_URL, without_index(and_(links.c.expires_at.is_not(None), *has_words))]
 
     def _codes(self, column: ColumnElement[str]) -> Conditions:
@@ -342,7 +342,7 @@ def _recheck_text(search: LinkSearch, text: str) -> ColumnElement[bool]:
     return without_index(or_(*is_in_column, is_in_target, _has_text(search, text)))
 
 
-def _is_in_expired_url(text: str) -> ColumnElement[bool]:
+def _expired_url_contains(text: str) -> ColumnElement[bool]:
     return or_(*(links.c.expired_url.icontains(each, autoescape=True) for each in (text, *escaped_spellings(text))))
 
 

@@ -309,6 +309,8 @@ async def test_a_domain_can_be_entered_as_a_url(browser: httpx.AsyncClient, type
         ("http://www.evil.example:8080/login?next=https://good.example/", "www.evil.example"),
         ("shop.evil.example/cart?next=https://good.example/", "shop.evil.example"),
         ("http://203.0.113.9/12345", "203.0.113.9"),
+        ("https://evil.example//login", "evil.example"),
+        ("evil.example?id=5", "evil.example"),
     ],
 )
 async def test_the_url_of_a_page_needs_a_confirmation_to_block_its_whole_domain(

@@ -119,7 +119,7 @@ async def test_an_invalid_last_day_stays_in_the_form(browser: httpx.AsyncClient,
 async def test_the_error_about_a_time_without_a_date_is_visible(browser: httpx.AsyncClient) -> None:
     page = await shorten(browser, "https://example.com/", expires_at_time="12:00")
     assert "The expiry date is missing or invalid." in text_of(page)
-    assert re.search(r"<details open>\s*<summary>Title, tags, expiry", page.text)
+    assert re.search(r"<details open>\s*<summary>Title, tags, dates", page.text)
 
 
 async def test_a_new_link_can_have_a_start_date(browser: httpx.AsyncClient, shortener: httpx.AsyncClient) -> None:
@@ -130,6 +130,7 @@ async def test_a_new_link_can_have_a_start_date(browser: httpx.AsyncClient, shor
     created = await shorten(browser, "https://example.com/", code="cat", starts_at="2030-01-02")
     assert "not active yet (starts Jan 2, 2030)" in text_of(await browser.get(created.headers["Location"]))
     assert (await shortener.get("/cat")).status_code == 404
+    assert 'value="2030-01-02"' in (await browser.get("/ui?like=cat")).text, "a copy must not start earlier"
 
 
 async def test_one_checkbox_removes_the_start_and_the_end(browser: httpx.AsyncClient, links: Links) -> None:
@@ -336,7 +337,7 @@ async def test_a_similar_link_keeps_the_target_after_expiry(browser: httpx.Async
     assert 'value="https://example.org/shop"' in (await browser.get("/ui?like=cat")).text
 
 
-@pytest.mark.parametrize(("query", "opened"), [("", "Title, tags, expiry"), ("?utm_source=radio", "Campaign (UTM)")])
+@pytest.mark.parametrize(("query", "opened"), [("", "Title, tags, dates"), ("?utm_source=radio", "Campaign (UTM)")])
 async def test_the_form_for_a_similar_link_opens_one_section(
     browser: httpx.AsyncClient, query: str, opened: str
 ) -> None:

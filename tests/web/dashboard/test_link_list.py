@@ -255,7 +255,7 @@ async def test_an_empty_list_says_what_to_do_next(browser: httpx.AsyncClient) ->
     page = await browser.get("/ui?q=nothing&tag=sale")
     assert "No link matches all filters. Search all links Search deleted links Show all links" in text_of(page)
     assert 'href="/ui?q=nothing"' in page.text
-    assert "The search covers names, titles, tags and targets" in text_of(await browser.get("/ui?q=nothing"))
+    assert "Notes and scheduled targets were not searched." in text_of(await browser.get("/ui?q=nothing"))
 
 
 async def test_several_deleted_links_are_restored_together(browser: httpx.AsyncClient) -> None:

@@ -237,8 +237,8 @@ async def test_a_reverted_target_is_not_suggested_as_the_previous_one(browser: h
     [
         ({}, TICKETS, ("2027-03-01", VIDEO)),  # "Change target" is filled in with this URL
         ({}, PHOTOS, ("2027-03-01", PHOTOS)),
-        ({"expires_at": APRIL}, TICKETS, ("", TICKETS)),
-        ({"expired_url": PHOTOS}, "", ("", "")),
+        ({"expires_at": APRIL}, TICKETS, ("", "")),
+        ({"expired_url": PHOTOS}, PHOTOS, ("", PHOTOS)),
     ],
 )
 async def test_the_form_for_many_links_is_filled_in_with_the_change_that_they_share(
@@ -248,22 +248,29 @@ async def test_the_form_for_many_links_is_filled_in_with_the_change_that_they_sh
     await update(links, SCHEDULED)
     await update(links, {"expires_at": MARCH, "expired_url": f"{VIDEO}?utm_source=mail"}, of_second, code="mail")
     text = text_of(await change(browser, action="set_target", code=["fair", "mail"]))
-    assert "Edit the scheduled change…" in text and DETAILS in text
+    assert ("Edit the scheduled change…" in text) == (not of_second) and DETAILS in text
     page = await change(browser, action="schedule", code=["fair", "mail"], new_target=typed)
     assert tuple(re.findall(r'name="(?:switch_at|expired_url)"[^>]* value="([^"]*)"', page.text)) == expected
     assert DETAILS in text_of(page)
 
 
+async def test_a_partial_url_is_not_replaced_with_the_scheduled_one(browser: httpx.AsyncClient, links: Links) -> None:
+    await update(links, SCHEDULED)
+    page = await change(browser, action="schedule", code="fair", new_target="new.example", only_host="on")
+    assert re.findall(r'name="expired_url"[^>]* value="([^"]*)"', page.text) == [""]
+
+
 @pytest.mark.usefixtures("switched")
+@pytest.mark.parametrize("has_results", [False, True])
 @pytest.mark.parametrize("text", ["video", "example.com/video"])
 async def test_a_search_leads_to_the_links_with_such_a_scheduled_target(
-    browser: httpx.AsyncClient, links: Links, text: str
+    browser: httpx.AsyncClient, links: Links, text: str, has_results: bool
 ) -> None:
     for code in ("later", "other"):
         await shorten(browser, TICKETS, code=code)
     await update(links, SCHEDULED, code="later")
     await update(links, {**SCHEDULED, "expired_url": PHOTOS}, code="other")
-    if "/" in text:  # then it is also offered above other results
+    if has_results:
         await shorten(browser, VIDEO, code="direct")
     url = follow(await browser.get("/ui", params={"q": text}), "Search scheduled targets")
     question = await change(browser, url.replace("/ui", "/ui/change", 1), action="disable", all="yes")

@@ -32,7 +32,7 @@ from urlshortener.web.dashboard.links.list_view import code_or_text
 from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
-_PATH = re.compile(r"[^:/]/[^/\s]")
+_URL_OF_PAGE = re.compile(r"(?:https?://)?+[^/?#]++/*+\S", re.IGNORECASE)  # has a path, a query or a fragment
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
 _MAX_CHECKED_DOMAINS = 3  # each needs up to three searches
@@ -114,7 +114,7 @@ class BlockedDomainsPage:
                 self._current_domain(link)  # validate here, so that an error keeps the typed text
                 return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'link': link.code})}")  # asks before blocking
             domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
-            if _PATH.search(typed):  # the user may expect that only this page is blocked
+            if _URL_OF_PAGE.match(typed.strip()):  # the user may expect that only this page is blocked
                 return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")  # asks before blocking
             await self._store.block(principal, domain)
         except InvalidRequest as error:

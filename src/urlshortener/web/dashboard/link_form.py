@@ -150,7 +150,7 @@ def target_of(form: Mapping[str, str]) -> str:
 
 
 def similar_link_form(link: Link, renamed: Mapping[str, str], zone: tzinfo, now: datetime) -> dict[str, str]:
-    """Return the form fields for a copy of a link. Its start date, its state and a past expiry date are not copied.
+    """Return the form fields for a copy of a link. Its state and past dates are not copied.
 
     The tags for the campaign and its source are not in the field `tags`, so that they follow changed parameters. A
     title that names the source is left out, because the new link usually has a different source. For `renamed`, see
@@ -163,6 +163,7 @@ def similar_link_form(link: Link, renamed: Mapping[str, str], zone: tzinfo, now:
     end = link.expires_at if link.expires_at and link.expires_at > now else None
     return {
         "url": url,
+        **time_fields("starts_at", link.starts_at if link.starts_at and link.starts_at > now else None, zone),
         **time_fields("expires_at", end, zone),
         **expired_url_fields(link.target, link.expired_url if end else None),
         **_forwarding_fields(link),

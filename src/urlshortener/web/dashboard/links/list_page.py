@@ -80,7 +80,7 @@ from urlshortener.web.dashboard.utm_parameters import (
 )
 from urlshortener.web.page_cursor import format_cursor, parse_cursor
 from urlshortener.web.public_url import PublicUrl
-from urlshortener.web.translation import local_end
+from urlshortener.web.translation import local_end, local_time
 
 _MAX_TOTAL = 1_000  # counting more matches would delay the list
 _UNDO_PARAMETERS = "done", "count", "undo", "at", "in_steps"  # they keep "Undo" available in another view
@@ -134,6 +134,8 @@ class ListPages:
         form |= {"like": existing.code, "copied_tags": ", ".join(existing.tags)}
         if existing.title and not form["title"]:
             form["is_title_omitted"] = "yes"
+        if form["starts_at"] and existing.starts_at:
+            form["copied_start"] = local_time(existing.starts_at, reader_zone(request))
         if form["expires_at"] and existing.expires_at:
             form["copied_end"] = local_end(existing.expires_at, reader_zone(request))
         return await self._list_page(request, principal, form)

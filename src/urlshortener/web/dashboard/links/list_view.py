@@ -46,7 +46,7 @@ _HOST = re.compile(r"(?:https?://)?(?:www\.)?([^\s/]+\.[^\W\d][\w-]+)/?", re.IGN
 _HOST_AND_PATH = re.compile(r"(?:https?://)?[^\s/]+\.[^\s/]+/\S", re.IGNORECASE)
 
 WITH_SCHEDULED_TARGET = "scheduled_target"
-"""A state that only the pages have. It includes changes that have taken effect, and a search also covers their URLs."""
+"""A dashboard-only state. It includes changes that have taken effect, and a search also covers their URLs."""
 
 STATES = {
     "": Message("All links"),
@@ -142,7 +142,7 @@ class ListView:
             return ""
 
     @property
-    def is_search_for_url(self) -> bool:
+    def searches_for_url(self) -> bool:
         """Whether the search text looks like a host name with a path."""
         return bool(_HOST_AND_PATH.match(self.q))
 
@@ -186,7 +186,7 @@ class ListView:
             created_before=end,
         )
         if self.state == WITH_SCHEDULED_TARGET:
-            return dataclasses.replace(selection, state=None, text="", by_words=False, scheduled_search=text)
+            return dataclasses.replace(selection, state=None, text="", by_words=False, expired_url_search=text)
         return selection
 
     @property

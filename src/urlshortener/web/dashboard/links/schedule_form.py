@@ -5,7 +5,7 @@ The date is stored as their expiry date, and the URL as their target after expir
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from datetime import datetime, tzinfo
+from datetime import datetime
 
 from starlette.responses import Response
 
@@ -15,17 +15,15 @@ from urlshortener.links.link import Link
 from urlshortener.links.reversal import DATE_FIELDS
 from urlshortener.links.selection import EXPIRED
 from urlshortener.links.service import LinkService
-from urlshortener.links.url_parameters import raw_utm_parameters
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import HOME
-from urlshortener.web.dashboard.date_fields import read_time, time_fields
-from urlshortener.web.dashboard.link_form import error_messages, expired_url_fields, with_campaign, with_scheme
+from urlshortener.web.dashboard.date_fields import read_time
+from urlshortener.web.dashboard.link_form import error_messages, with_scheme
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, ListView
+from urlshortener.web.dashboard.links.schedule_fields import SWITCH_AT, shared_schedule_fields
 from urlshortener.web.dashboard.links.target_form import has_other_pages, read_selected, shared_address
 from urlshortener.web.dashboard.render import render
-
-SWITCH_AT = "switch_at"
 
 _NOT_IN_FUTURE = Message("Choose a future date or time.")
 
@@ -75,7 +73,6 @@ async def show_schedule_form(
     """Show the form for these links, or without `codes`, for all that match the view. Raises InvalidRequest."""
     links, total = await read_selected(service, principal, view, codes)
     back_url = view.url_of(HOME, selected=codes)
-    existing = _shared_fields(links, view.zone, now) if total == len(links) else {}
     response = await render(
         "schedule_many.html",
         links=links[:LINKS_ON_A_PAGE],
@@ -83,7 +80,7 @@ async def show_schedule_form(
         total=total,
         has_expired_links=await _includes_expired(service, principal, view, links, total=total, now=now),
         has_other_pages=await has_other_pages(service, principal, view, codes),
-        form=_shown_fields(form, existing, shared_address(links)),
+        form=_shown_fields(form, links, shared_schedule_fields(links, total, view.zone, now), now),
         errors=schedule_errors(error),
         view=view,
         states=STATES,
@@ -104,36 +101,16 @@ async def _includes_expired(
     return total > len(links) and await service.count(principal, replace(view.selection, state=EXPIRED), 1) > 0
 
 
-def schedule_fields(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]:
-    """Return the form fields for the scheduled change of a link. They are empty if it has none."""
-    is_scheduled = link.has_scheduled_target(now)
-    return {
-        **expired_url_fields(link.target, link.expired_url if is_scheduled else None),
-        **time_fields(SWITCH_AT, link.expires_at if is_scheduled else None, zone),
-        "zone": str(zone),
-    }
-
-
-def _shared_fields(links: Sequence[Link], zone: tzinfo, now: datetime) -> Mapping[str, str]:
-    """Return the fields of the scheduled change that all links have, or nothing."""
-    if len({link.expires_at for link in links}) != 1 or not all(link.has_scheduled_target(now) for link in links):
-        return {}
-    # Only a link with UTM parameters shows whether they were kept.
-    fields = schedule_fields(max(links, key=lambda link: bool(raw_utm_parameters(link.target))), zone, now)
-    is_shared = all(with_campaign(fields["expired_url"], link.target, fields) == link.expired_url for link in links)
-    return fields if is_shared else {}
-
-
-def _shown_fields(form: Mapping[str, str], existing: Mapping[str, str], current_url: str) -> Mapping[str, str]:
-    """Return the submitted values, or else those of an `existing` scheduled change.
-
-    A complete URL from "Change target" is kept. It replaces the existing one only if it differs from `current_url`,
-    with which that page was filled in.
-    """
+def _shown_fields(
+    form: Mapping[str, str], links: Sequence[Link], shared: Mapping[str, str], now: datetime
+) -> Mapping[str, str]:
+    """Return the submitted values. A new form has the change that all links share, and the URL from "Change target"."""
     empty = dict.fromkeys(("expired_url", "keeps_utm", SWITCH_AT, f"{SWITCH_AT}_time"), "")
     if SWITCH_AT in form:
         return {**empty, **form}
-    url = "" if form.get("only_host") or form.get("keep_parameters") else form.get("new_target", "")
-    if existing and url in ("", current_url):
-        return existing
-    return {**empty, "keeps_utm": "on", **existing, "expired_url": url}
+    fields, url = {**empty, "keeps_utm": "on", **shared}, form.get("new_target", "")
+    # "Change target" starts with the current target, which must not replace scheduled URLs unnoticed.
+    if url in ("", shared_address(links)) and any(link.has_scheduled_target(now) for link in links):
+        return fields
+    is_partial_url = form.get("only_host") or form.get("keep_parameters")
+    return fields | {"expired_url": "" if is_partial_url else url}

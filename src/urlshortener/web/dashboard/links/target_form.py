@@ -22,6 +22,7 @@ from urlshortener.web.dashboard import HOME
 from urlshortener.web.dashboard.change_descriptions import describe_url_change
 from urlshortener.web.dashboard.link_form import error_message, with_scheme
 from urlshortener.web.dashboard.links.list_view import LINKS_ON_A_PAGE, STATES, ListView
+from urlshortener.web.dashboard.links.schedule_fields import shared_schedule_fields
 from urlshortener.web.dashboard.render import render
 
 _OPTIONS = "keep_parameters", "only_host"
@@ -94,7 +95,7 @@ async def show_target_form(
         previews={link.code: describe_url_change(link.target, new) for link, new in changes[:LINKS_ON_A_PAGE]},
         removed=sorted({part for link, new in changes for part in removed_parts(link.target, new)}),
         has_inactive_links=any(not link.enabled or link.has_expired(now) for link in inspected),
-        are_all_scheduled=all(link.has_scheduled_target(now) for link in inspected),
+        has_shared_schedule=bool(shared_schedule_fields(inspected, total, view.zone, now)),
         now=now,
         is_suggested="suggested_target" in form,
         is_first_view="new_target" not in form,
