@@ -21,6 +21,14 @@ def open_preview(page: Page, system: System) -> list[str]:
     return codes
 
 
+def skip_a_link(page: Page, system: System) -> str:
+    """Open a preview, and skip one of its links. Return its code."""
+    code, _ = open_preview(page, system)
+    page.get_by_label(f"Skip: {code}").click()
+    expect(page.get_by_text("will not be changed")).to_be_visible()
+    return code
+
+
 def is_enabled(system: System, code: str) -> bool:
     return bool(httpx.get(f"{system.shortener}/api/v1/urls/{code}", headers=WITH_KEY, timeout=5).json()["enabled"])
 
@@ -41,9 +49,7 @@ def test_a_link_is_skipped_by_keyboard(chromium: Browser, system: System, look: 
 def test_a_page_keeps_its_own_styles_while_it_is_replaced(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
-        code, _ = open_preview(page, system)
-        page.get_by_label(f"Skip: {code}").click()
-        expect(page.get_by_text("will not be changed")).to_be_visible()
+        skip_a_link(page, system)
         page.locator("body link[rel=stylesheet]").evaluate("link => link.remove()")
         expect(page.locator(".timeline > li").first).to_have_css("padding-left", "52px")
         expect(page.locator("head link[href*='history.css']")).to_have_count(1)
@@ -52,9 +58,7 @@ def test_a_page_keeps_its_own_styles_while_it_is_replaced(chromium: Browser, sys
 def test_a_link_stays_skipped_if_another_time_is_typed(chromium: Browser, system: System) -> None:
     with new_page(chromium) as page:
         sign_in(page, system)
-        code, _ = open_preview(page, system)
-        page.get_by_label(f"Skip: {code}").click()
-        expect(page.get_by_text("will not be changed")).to_be_visible()
+        code = skip_a_link(page, system)
         page.get_by_label("Undo your changes since").fill("2020-01-01T00:00")
         expect(page.get_by_role("button", name="Undo your other changes since Jan 1, 2020")).to_be_visible()
         expect(page.get_by_label(f"Do not skip: {code}")).to_be_visible()

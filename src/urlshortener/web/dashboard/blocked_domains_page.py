@@ -22,6 +22,7 @@ from urlshortener.links.reversal import SEARCHED_CHANGES, URL_FIELDS
 from urlshortener.links.selection import ACTIVE, DISABLED, EXPIRED, SCHEDULED, LinkFilter
 from urlshortener.links.service import LinkService
 from urlshortener.links.target_url import domain_of, is_in_domain, normalise_domain, normalise_url
+from urlshortener.links.url_parameters import split_origin
 from urlshortener.messages import Message
 from urlshortener.principal import Principal
 from urlshortener.web.dashboard import BLOCKED_DOMAINS
@@ -32,7 +33,6 @@ from urlshortener.web.dashboard.links.list_view import code_or_text
 from urlshortener.web.dashboard.render import page_start, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
-_URL_OF_PAGE = re.compile(r"(?:https?://)?+[^/?#]++/*+\S", re.IGNORECASE)  # has a path, a query or a fragment
 _DOMAINS_ON_A_PAGE = 25
 _MAX_COUNTED_LINKS = 1_000
 _MAX_CHECKED_DOMAINS = 3  # each needs up to three searches
@@ -114,7 +114,7 @@ class BlockedDomainsPage:
                 self._current_domain(link)  # validate here, so that an error keeps the typed text
                 return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'link': link.code})}")  # asks before blocking
             domain = _domain_to_block(typed, self._public_url.own_hosts(request.scope))
-            if _URL_OF_PAGE.match(typed.strip()):  # the user may expect that only this page is blocked
+            if _is_url_of_page(typed):  # the user may expect that only this page is blocked
                 return redirect(f"{BLOCKED_DOMAINS}?{urlencode({'domain': domain})}")  # asks before blocking
             await self._store.block(principal, domain)
         except InvalidRequest as error:
@@ -299,6 +299,12 @@ def _domain_in(text: str) -> str:
         return normalise_domain(domain_of(normalise_url(_as_url(text))))
     except InvalidUrl:
         raise InvalidUrl(Message("This is not a domain. Enter a domain such as example.com.")) from None
+
+
+def _is_url_of_page(text: str) -> bool:
+    """Whether a text has a path, a query or a fragment after its host."""
+    _, rest = split_origin(_as_url(text.strip()))
+    return bool(rest.strip("/"))
 
 
 def _as_url(text: str) -> str:

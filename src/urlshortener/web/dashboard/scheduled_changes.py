@@ -101,15 +101,20 @@ def was_removed_after_use(change: LinkChange, link: Link, history: LinkHistory |
     """Whether a scheduled change had taken effect when it was removed. Such a removal does not count as an undo."""
     if history is None or change.effective_fields.keys().isdisjoint(EXPIRY_FIELDS):
         return False
-    for later in reversed(history.changes):
-        expiry = {name: later.fields[name] for name in EXPIRY_FIELDS if name in later.fields}
-        if later.version > change.version and any(new is None for _, new in expiry.values()):
-            end, url = (
-                expiry[name][0] if name in expiry else _value_after(later, name, link, history)
-                for name in EXPIRY_FIELDS
-            )
-            return bool(end and url) and not _pending(end, url, later.changed_at)
-    return False
+    removals = [each for each in history.changes if each.version > change.version and _clears_expiry_field(each)]
+    if not removals:
+        return False
+    first = removals[-1]
+    end, url = (_value_before(first, name, link, history) for name in EXPIRY_FIELDS)
+    return bool(end and url) and not _pending(end, url, first.changed_at)
+
+
+def _clears_expiry_field(change: LinkChange) -> bool:
+    return any(change.fields[name][1] is None for name in EXPIRY_FIELDS if name in change.fields)
+
+
+def _value_before(change: LinkChange, name: str, link: Link, history: LinkHistory) -> str | None:
+    return change.fields[name][0] if name in change.fields else _value_after(change, name, link, history)
 
 
 def shared_schedule(changes: Sequence[LinkChange]) -> SharedSchedule | None:

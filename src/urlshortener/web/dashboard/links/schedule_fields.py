@@ -22,7 +22,10 @@ def schedule_fields(link: Link, zone: tzinfo, now: datetime) -> dict[str, str]:
 
 
 def shared_schedule_fields(links: Sequence[Link], total: int, zone: tzinfo, now: datetime) -> Mapping[str, str]:
-    """Return the fields of the scheduled change that `total` links share, or nothing if `links` lacks some of them."""
+    """Return the fields of the scheduled change that all selected links share. Otherwise, the result is empty.
+
+    `total` is the number of selected links. If `links` has fewer, it is unknown whether they share a change.
+    """
     if total > len(links):
         return {}
     if len({link.expires_at for link in links}) != 1 or not all(link.has_scheduled_target(now) for link in links):

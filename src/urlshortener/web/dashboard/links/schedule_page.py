@@ -15,10 +15,7 @@ from urlshortener.principal import Principal
 from urlshortener.web.dashboard.forms import read_form
 from urlshortener.web.dashboard.link_form import with_campaign
 from urlshortener.web.dashboard.links.schedule_fields import schedule_fields
-from urlshortener.web.dashboard.links.schedule_form import (
-    read_url_and_time,
-    schedule_errors,
-)
+from urlshortener.web.dashboard.links.schedule_form import read_url_and_time, schedule_errors
 from urlshortener.web.dashboard.render import link_url, reader_zone, redirect, render
 from urlshortener.web.public_url import PublicUrl
 
